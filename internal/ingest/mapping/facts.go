@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -24,6 +25,8 @@ type Fact struct {
 	// Name stands for its table and action, and stays when the step is edited. Seed also stands for the rows that it holds for, and
 	// for what it says. Spex keeps both, so a change of how they are made reads all rows again.
 	Name, Seed uint32
+	// text is what Seed is a hash of.
+	text string
 }
 
 // FactKind is the key of a mapping that makes a Fact.
@@ -52,7 +55,7 @@ func (m *Mapping) addFact(kind FactKind, s *Step, action string, n *yaml.Node) *
 		k := path[len(path)-1]
 		text += fmt.Sprint(k.Name, k.Columns, k.To, k.Targets)
 	})
-	f := &Fact{Step: s, Kind: kind, Action: action, Name: crc32.ChecksumIEEE([]byte(name)), Seed: crc32.ChecksumIEEE([]byte(text))}
+	f := &Fact{Step: s, Kind: kind, Action: action, Name: crc32.ChecksumIEEE([]byte(name)), Seed: crc32.ChecksumIEEE([]byte(text)), text: text}
 	m.Facts = append(m.Facts, f)
 	return f
 }
@@ -175,6 +178,27 @@ func (p parser) checkFacts(m *Mapping) error {
 func (m *Mapping) seeds() (seeds []uint32) {
 	for _, f := range m.Facts {
 		seeds = append(seeds, f.Name, f.Seed)
+	}
+	return seeds
+}
+
+// columnName finds what may be a column in the text of a fact: a field of an expression, or one in the lists of a key.
+var columnName = regexp.MustCompile(`[.\[ ]\w+`)
+
+// formerSeeds is source.Options.FormerSeeds. Where it misreads the text, the fact counts as edited.
+func (m *Mapping) formerSeeds(former map[[2]string]string) (seeds []uint32) {
+	for _, f := range m.Facts {
+		tables := []string{f.Table}
+		f.EachPath(func(path []*Key) { tables = append(tables, path[len(path)-1].To) })
+		text := columnName.ReplaceAllStringFunc(f.text, func(found string) string {
+			for _, table := range tables {
+				if old, ok := former[[2]string{table, found[1:]}]; ok {
+					return found[:1] + old
+				}
+			}
+			return found
+		})
+		seeds = append(seeds, f.Name, crc32.ChecksumIEEE([]byte(text)))
 	}
 	return seeds
 }

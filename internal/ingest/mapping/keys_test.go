@@ -108,6 +108,28 @@ func TestAReleasedMappingKeepsTheTextNull(t *testing.T) {
 	}
 }
 
+func TestFormerSeedsUndoOnlyARename(t *testing.T) {
+	const before = shopSource + shopKeys + `steps:
+  - {spec: order, table: refunds, once: true, id: e.after.payment.order_id, action: '"refund"', data: {amount: e.after.amount}}
+`
+	want := parsed(t, before).seeds()
+	for _, c := range []struct {
+		old, edit, table, was, is string
+		same                      bool
+	}{
+		{".amount", ".cents", "refunds", "amount", "cents", true},
+		{".order_id", ".sale_id", "payments", "order_id", "sale_id", true},
+		{"payment_id", "charge_id", "refunds", "payment_id", "charge_id", true},
+		{".amount", ".cents / 100.0", "refunds", "amount", "cents", false},
+		{".amount", ".cents", "parcels", "amount", "cents", false},
+	} {
+		got := parsed(t, strings.Replace(before, c.old, c.edit, 1)).formerSeeds(map[[2]string]string{{c.table, c.is}: c.was})
+		if slices.Equal(got, want) != c.same {
+			t.Errorf("%+v: the former seeds are %d, and those of the mapping before %d", c, got, want)
+		}
+	}
+}
+
 // Spex keeps the seeds, and the keys of rows that are made of them.
 func TestSeedsStay(t *testing.T) {
 	const step = "steps: [{spec: order, table: refunds, once: e.after.done, id: e.after.payment.order_no, action: '\"a\"'}]"

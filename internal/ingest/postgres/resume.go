@@ -47,6 +47,7 @@ func (s *session) resume(ctx context.Context) (slot, error) {
 	case s.Slot:
 		m.hasRows()
 	}
+	s.followRenames(m, now)
 	if sl.Name != "" && m.lacksRows(now, s.Seeds) {
 		// The name comes first: after a kill, the memo must not speak of rows that nothing will read.
 		at, _ := s.progressOf(sl.Name)
@@ -74,6 +75,35 @@ func (s *session) resume(ctx context.Context) (slot, error) {
 		s.streams[t.OID] = t.Stream
 	}
 	return sl, nil
+}
+
+// followRenames lets the memo know the seeds that differ from its own only by renamed columns. Their totals stay: the present
+// rows lack those that were deleted, or have lost their key, since they counted.
+func (s *session) followRenames(m *memo, now outline) {
+	former := map[[2]string]string{}
+	for i, t := range now.Tables {
+		old := m.table(t)
+		if old == nil || old.OID != t.OID {
+			continue
+		}
+		for _, was := range old.Columns {
+			for _, is := range t.Columns {
+				if is.Number == was.Number && is.Name != was.Name {
+					former[[2]string{s.tables[i].Name, is.Name}] = was.Name
+				}
+			}
+		}
+	}
+	if len(former) == 0 || s.FormerSeeds == nil {
+		return
+	}
+	for i, seed := range s.FormerSeeds(former) {
+		for _, known := range []*[]uint32{&m.Seeding, &m.Seeds} {
+			if slices.Contains(*known, seed) && !slices.Contains(*known, s.Seeds[i]) {
+				*known = append(slices.Clone(*known), s.Seeds[i])
+			}
+		}
+	}
 }
 
 // lacksRows reports whether a mapping has a table or a seed for which the reading of the existing rows has not begun.

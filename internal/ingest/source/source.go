@@ -45,6 +45,9 @@ type Options struct {
 	// Seeds has a hash for each entry of the mapping that seeds totals from existing rows. A source
 	// that can reads these again if one is new.
 	Seeds []uint32
+	// FormerSeeds returns the first of Seeds as they were before columns were renamed. former has their old names, by table
+	// and present name. It may be nil.
+	FormerSeeds func(former map[[2]string]string) []uint32
 	// Getenv reads the variables that hold secrets.
 	Getenv func(name string) string
 	// Stdin is the standard input of the command.
