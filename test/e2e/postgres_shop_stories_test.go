@@ -63,7 +63,7 @@ func (t *storyteller) id() int {
 
 func (t *storyteller) oneIn(n int) bool { return t.IntN(n) == 0 }
 
-// plots has the correct ones first, and then those with bugs.
+// plots has those that show habits first, and then those with planted bugs.
 var plots = []func(s *story, total int){
 	func(s *story, total int) { // two payments, two parcels, and a part of each payment back
 		order := s.placed(total)
@@ -108,17 +108,23 @@ var plots = []func(s *story, total int){
 		s.commit()
 		s.refunded(payment, total)
 	},
-	func(s *story, total int) { // totals outlast a deleted row and an empty key, also through the events of the test
+	func(s *story, total int) { // totals outlast deleted rows and an empty key, also through the events of the test
 		order := s.placed(total)
 		deleted, kept := s.captured(order, total/2), s.captured(order, total/2)
 		s.commit()
-		s.do("delete from payments where id = %d; update payments set order_id = null where id = %d", deleted, kept)
+		s.do("delete from payments where id = %d", deleted)
+		refund := s.refunded(kept, total/4)
+		s.commit()
+		s.do("delete from refunds where id = %d", refund)
+		s.commit()
+		s.do("update payments set order_id = null where id = %d", kept)
 		for range 8 {
 			s.commit()
 			s.save("orders", order)
 		}
 		s.do("update payments set order_id = %d where id = %d", order, kept)
 		s.set("orders", order, "paid")
+		s.refunded(kept, total/4)
 	},
 	func(s *story, total int) { // an import writes children before their parents
 		order, payment, refund, parcel := s.id(), s.id(), s.id(), s.id()

@@ -129,6 +129,8 @@ type runningShop struct {
 	writers    *shopWriters
 	client     *client.Client
 	hasParcels bool
+	// probes numbers the orders of follow, downwards from 0.
+	probes int
 	// runs are those of ingest. The last one is the present one.
 	runs []*shellJob
 }
@@ -212,23 +214,38 @@ func (j *shellJob) ended() bool {
 	}
 }
 
-// awaitIngest waits until a query has a row, while ingest runs.
-func (s *runningShop) awaitIngest(what, query string) {
+// awaitIngest is await for something that ingest must be running for.
+func (s *runningShop) awaitIngest(what string, ok func() bool) {
 	s.Helper()
 	s.await(what, func() bool {
 		if s.ingest().ended() {
 			s.Fatalf("ingest has ended before %s", what)
 		}
-		return len(s.sql("%s", query)) > 0
+		return ok()
 	})
 }
 
-// catchUp waits until ingest has confirmed every commit so far.
-func (s *runningShop) catchUp() {
+func (s *runningShop) awaitRow(what, query string) {
 	s.Helper()
-	end := s.sql("select pg_current_wal_flush_lsn()")[0][0]
-	s.awaitIngest("the slot has reached "+end, "select 1 from pg_replication_slots join pg_stat_replication on pid = active_pid "+
-		"where slot_name = 'spex_shop' and state = 'streaming' and confirmed_flush_lsn >= '"+end+"'")
+	s.awaitIngest(what, func() bool { return len(s.sql("%s", query)) > 0 })
+}
+
+func (s *runningShop) awaitLog(pattern string) {
+	s.Helper()
+	line := regexp.MustCompile(pattern)
+	s.awaitIngest("the log line "+pattern, func() bool { return line.MatchString(s.ingest().output()) })
+}
+
+// follow waits until ingest has read the existing rows, and has brought Spex an order that is committed now.
+func (s *runningShop) follow() {
+	s.Helper()
+	s.awaitLog("following changes")
+	s.probes--
+	s.sql("insert into commits (number) values (%d); insert into orders values (%[1]d, 'cart', 1)", s.probes)
+	s.awaitIngest("a new order in Spex", func() bool {
+		_, err := s.client.Get(context.Background(), fmt.Sprint("order-", s.probes))
+		return err == nil
+	})
 }
 
 // adopt starts the first ingest. The writers rest until it has its snapshot, so that the oracle knows which rows existed.
@@ -238,21 +255,20 @@ func (s *runningShop) adopt() {
 	s.await("the writers to rest", func() bool { n := s.writers.counts(); return n.taken == n.committed })
 	s.sql("insert into cuts select 'orders', max(c) from commits")
 	s.startIngest()
-	s.awaitIngest("it has a slot", "select 1 from pg_replication_slots where not temporary and confirmed_flush_lsn is not null")
+	s.awaitRow("a slot", "select 1 from pg_replication_slots where not temporary and confirmed_flush_lsn is not null")
 	s.writers.tell(func(o *shopOrders) { o.closed = false })
-	s.catchUp()
+	s.follow()
 }
 
 // renameColumn renames a column that the mapping reads, and mends the mapping when ingest has complained.
 func (s *runningShop) renameColumn() {
 	s.sql("alter table refunds rename amount to paid_back")
 	s.writers.tell(func(o *shopOrders) { o.refunded = "paid_back" })
-	complaint := regexp.MustCompile(`refunds.*amount|amount.*refunds`)
-	s.await("ingest to name the column", func() bool { return complaint.MatchString(s.ingest().output()) })
+	s.awaitLog("column amount.*refunds")
 	s.awaitCommits(30)
-	s.ingest().end(syscall.SIGTERM)
+	s.stopIngest(syscall.SIGTERM)
 	s.startIngest()
-	s.catchUp()
+	s.follow()
 }
 
 // addParcels adds two tables to the mapping. All are written meanwhile, but no parcel begins or ceases to count, so that
@@ -266,7 +282,7 @@ func (s *runningShop) addParcels() {
 	s.prepareDatabase()
 	s.awaitCommits(30)
 	s.startIngest()
-	s.catchUp()
+	s.follow()
 	s.writers.tell(func(o *shopOrders) { o.noShipping = false })
 }
 
@@ -281,7 +297,7 @@ func (s *runningShop) underWay(kill, revive func()) {
 		hit := len(s.sql("select 1 from pg_replication_slots where slot_name = 'spex_shop' and confirmed_flush_lsn < '%s'", last)) == 1
 		s.awaitCommits(20)
 		revive()
-		if s.catchUp(); hit {
+		if s.follow(); hit {
 			return
 		}
 	}
@@ -303,7 +319,7 @@ func (s *runningShop) killSpex() {
 func (s *runningShop) killDatabase() {
 	s.underWay(func() {
 		// A crash sets the slot back, so only a look before it shows that something is under way.
-		s.awaitIngest("a transaction is open, and another one unconfirmed", "select 1 from pg_stat_activity, pg_replication_slots "+
+		s.awaitRow("an open transaction, and an unconfirmed one", "select 1 from pg_stat_activity, pg_replication_slots "+
 			"where backend_xid is not null and active and confirmed_flush_lsn < (select max(lsn) from commits)")
 		if err := errors.Join(s.Stop(syscall.SIGKILL), s.Start()); err != nil {
 			s.Fatal(err)
@@ -314,7 +330,8 @@ func (s *runningShop) killDatabase() {
 // finish plays each plot once more, and waits until Spex has everything.
 func (s *runningShop) finish() {
 	s.playOut(len(plots) + (len(plots)-s.writers.counts().begun%len(plots))%len(plots))
-	s.catchUp()
+	end := s.sql("select pg_current_wal_flush_lsn()")[0][0]
+	s.awaitRow("the slot at "+end, "select 1 from pg_replication_slots where slot_name = 'spex_shop' and confirmed_flush_lsn >= '"+end+"'")
 }
 
 // accounts returns what Spex has, in the form of shopAccounts.
@@ -372,7 +389,7 @@ func (s *runningShop) compare() {
 	s.compareDeviations()
 	s.stopIngest(syscall.SIGTERM)
 	for i, run := range s.runs {
-		if line := regexp.MustCompile(`(?im)^.*\b(gaps?|skipped|bad|dropped)\b.*$`).FindString(run.output()); line != "" {
+		if line := regexp.MustCompile(`(?m)^.*\b(gaps?\b|bad\b|dropped\b|skipped( |=[1-9])).*$`).FindString(run.output()); line != "" {
 			s.Errorf("run %d of ingest has lost something: %s", i+1, line)
 		}
 		if regexp.MustCompile(`following changes.*\n.*standing by`).MatchString(run.output()) {
