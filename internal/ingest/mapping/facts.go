@@ -174,10 +174,16 @@ func (p parser) checkFacts(m *Mapping) error {
 	return nil
 }
 
-// seeds returns the Name and the Seed of each fact.
+// seeds returns the Name and the Seed of each fact, and then one for each step that adopts the rows of its table: that may have been
+// read only for keys so far.
 func (m *Mapping) seeds() (seeds []uint32) {
 	for _, f := range m.Facts {
 		seeds = append(seeds, f.Name, f.Seed)
+	}
+	for _, s := range m.Steps {
+		if s.tied && s.state != nil {
+			seeds = append(seeds, crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %q", s.Spec, s.Table)))
+		}
 	}
 	return seeds
 }

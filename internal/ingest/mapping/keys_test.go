@@ -141,3 +141,11 @@ func TestSeedsStay(t *testing.T) {
 		t.Errorf("with a renamed column they are %d: only the seed must change", renamed)
 	}
 }
+
+func TestATableThatGetsInstancesIsReadAgain(t *testing.T) {
+	const steps = "steps:\n- {spec: order, table: refunds, id: e.after.payment.order_no, action: e.op}\n"
+	before := parsed(t, shopSource+shopKeys+steps).seeds()
+	if after := parsed(t, shopSource+shopKeys+steps+"- {spec: payment, table: payments, id: e.after.id, state: e.after.status}").seeds(); slices.Equal(before, after) {
+		t.Errorf("the seeds stay %d", after)
+	}
+}
