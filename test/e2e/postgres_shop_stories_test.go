@@ -28,6 +28,8 @@ type shopTransaction struct {
 	statements []string
 	// ships is set if it may change which parcels count as shipped for which orders.
 	ships bool
+	// parks is set if the rest of the story waits until the writers are told to finish.
+	parks bool
 }
 
 // A story is what happens to an order: transactions in their order, and then stories that race with each other.
@@ -108,23 +110,27 @@ var plots = []func(s *story, total int){
 		s.commit()
 		s.refunded(payment, total)
 	},
-	func(s *story, total int) { // totals outlast deleted rows and an empty key, also through the events of the test
+	func(s *story, total int) { // deleted rows are still in the totals after all events of the test
 		order := s.placed(total)
 		deleted, kept := s.captured(order, total/2), s.captured(order, total/2)
-		s.commit()
-		s.do("delete from payments where id = %d", deleted)
 		refund := s.refunded(kept, total/4)
 		s.commit()
-		s.do("delete from refunds where id = %d", refund)
+		s.do("delete from payments where id = %d; delete from refunds where id = %d", deleted, refund)
+		s.park()
+		s.set("orders", order, "paid")
+		s.refunded(kept, total/4)
+	},
+	func(s *story, total int) { // a key stays empty for a while
+		order := s.placed(total)
+		payment := s.captured(order, total)
 		s.commit()
-		s.do("update payments set order_id = null where id = %d", kept)
-		for range 8 {
+		s.do("update payments set order_id = null where id = %d", payment)
+		for range 5 {
 			s.commit()
 			s.save("orders", order)
 		}
-		s.do("update payments set order_id = %d where id = %d", order, kept)
+		s.do("update payments set order_id = %d where id = %d", order, payment)
 		s.set("orders", order, "paid")
-		s.refunded(kept, total/4)
 	},
 	func(s *story, total int) { // an import writes children before their parents
 		order, payment, refund, parcel := s.id(), s.id(), s.id(), s.id()
@@ -208,6 +214,11 @@ func (s *story) add(ships bool, statements string) {
 func (s *story) do(format string, args ...any)   { s.add(false, fmt.Sprintf(format, args...)) }
 func (s *story) ship(format string, args ...any) { s.add(true, fmt.Sprintf(format, args...)) }
 func (s *story) commit()                         { s.open = false }
+
+func (s *story) park() {
+	s.commit()
+	s.transactions[len(s.transactions)-1].parks = true
+}
 
 func (s *story) race() *story {
 	s.races = append(s.races, &story{storyteller: s.storyteller})

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -107,20 +108,23 @@ var shopBugs = []string{
 // TestPostgresShop checks a shop of five tables that already runs and writes as an ORM does, through a migration of
 // its schema and kills of ingest, Spex and the database. Every step and finding must be what shopOracle says.
 func TestPostgresShop(t *testing.T) {
-	for seed := range uint64(5) {
-		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
-			t.Parallel()
-			s := openShop(t, seed+1)
-			s.adopt()
-			events := []func(){s.renameColumn, s.addParcels, s.killIngest, s.killSpex, s.killDatabase}
-			// Over the seeds, each event is the first once, and the last once.
-			for i := range events {
-				events[(int(seed)+i)%len(events)]()
-			}
-			s.finish()
-			s.compare()
-		})
+	// The seeds mostly wait, so all run at once, however few processors there are.
+	var seeds sync.WaitGroup
+	for seed := range 5 {
+		seeds.Go(func() { t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) { checkShop(t, seed+1) }) })
 	}
+	seeds.Wait()
+}
+
+func checkShop(t *testing.T, seed int) {
+	s := openShop(t, uint64(seed))
+	s.adopt()
+	events := []func(){s.killSpexAndIngest, s.renameColumn, s.addParcels, s.killIngest, s.killSpex, s.killDatabase}
+	for i := range events { // each seed begins with another one
+		events[(seed+i)%len(events)]()
+	}
+	s.finish()
+	s.compare()
 }
 
 // A runningShop is a database with its writers, and the Spex that checks it.
@@ -153,7 +157,7 @@ func openShop(t *testing.T, seed uint64) *runningShop {
 	s.playOut(len(plots))
 	s.writers.tell(func(o *shopOrders) { o.stories = math.MaxInt })
 	s.awaitCommits(200)
-	s.writers.tell(func(o *shopOrders) { o.hurry = false })
+	s.writers.tell(func(o *shopOrders) { o.finish = false })
 	return s
 }
 
@@ -161,7 +165,7 @@ func openShop(t *testing.T, seed uint64) *runningShop {
 func (s *runningShop) playOut(stories int) {
 	s.writers.tell(func(o *shopOrders) { o.stories = 0 })
 	stories += s.writers.counts().begun
-	s.writers.tell(func(o *shopOrders) { o.stories, o.hurry = stories, true })
+	s.writers.tell(func(o *shopOrders) { o.stories, o.finish = stories, true })
 	s.await("the end of the stories", func() bool { n := s.writers.counts(); return n.begun == stories && n.unfinished == 0 })
 }
 
@@ -256,7 +260,9 @@ func (s *runningShop) adopt() {
 	s.sql("insert into cuts select 'orders', max(c) from commits")
 	s.startIngest()
 	s.awaitRow("a slot", "select 1 from pg_replication_slots where not temporary and confirmed_flush_lsn is not null")
+	parked := s.writers.counts().parked
 	s.writers.tell(func(o *shopOrders) { o.closed = false })
+	s.await("a story that spans all further events", func() bool { return s.writers.counts().parked > parked })
 	s.follow()
 }
 
@@ -308,11 +314,23 @@ func (s *runningShop) killIngest() {
 	s.underWay(func() { s.stopIngest(syscall.SIGKILL) }, s.startIngest)
 }
 
-func (s *runningShop) killSpex() {
-	node := s.spex.nodes[0]
-	s.underWay(func() { s.spex.kill(node) }, func() {
-		s.spex.start(node)
-		s.spex.awaitReady(node, time.Minute)
+func (s *runningShop) stopSpex() { s.spex.kill(s.spex.nodes[0]) }
+
+func (s *runningShop) startSpex() {
+	s.spex.start(s.spex.nodes[0])
+	s.spex.awaitReady(s.spex.nodes[0], time.Minute)
+}
+
+func (s *runningShop) killSpex() { s.underWay(s.stopSpex, s.startSpex) }
+
+// killSpexAndIngest kills ingest when it has read changes that Spex could not take, and has had the chance to confirm them.
+func (s *runningShop) killSpexAndIngest() {
+	s.underWay(s.stopSpex, func() {
+		now := s.sql("select now()")[0][0]
+		s.awaitRow("a word from ingest to the database", "select 1 from pg_stat_replication where reply_time > '"+now+"'")
+		s.stopIngest(syscall.SIGKILL)
+		s.startSpex()
+		s.startIngest()
 	})
 }
 

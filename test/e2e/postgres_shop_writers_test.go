@@ -19,7 +19,7 @@ import (
 const (
 	// openStories is how many stories the writers have under way before they begin no other.
 	openStories = 24
-	// shopPause is how long a writer rests after a transaction, unless it hurries.
+	// shopPause is how long a writer rests after a transaction, unless it is to finish.
 	shopPause = 40 * time.Millisecond
 )
 
@@ -29,7 +29,8 @@ type shopOrders struct {
 	stories int
 	// closed stops all transactions, and noShipping those that ship.
 	closed, noShipping bool
-	hurry              bool
+	// finish makes them hurry, and go on with the parked stories.
+	finish bool
 	// refunded is the present name of refundedColumn.
 	refunded string
 }
@@ -39,17 +40,17 @@ type shopWriters struct {
 	t   *testing.T
 	url string
 
-	mu      sync.Mutex
-	orders  shopOrders
-	teller  *storyteller
-	waiting []*story
-	count   shopCounts
+	mu              sync.Mutex
+	orders          shopOrders
+	teller          *storyteller
+	waiting, parked []*story
+	count           shopCounts
 }
 
 // shopCounts say how far the writers are.
 type shopCounts struct {
-	// begun counts stories. unfinished leaves out races that have not started.
-	begun, unfinished int
+	// begun and parked count the stories of all time. unfinished leaves out races that have not started.
+	begun, parked, unfinished int
 	// taken and committed count transactions, and shipping those under way that ship.
 	taken, committed, shipping int
 }
@@ -93,6 +94,9 @@ func (w *shopWriters) take(luck *rand.Rand) (*story, int) {
 	if w.orders.closed {
 		return nil, 0
 	}
+	if w.orders.finish {
+		w.waiting, w.parked = append(w.waiting, w.parked...), nil
+	}
 	var free []*story
 	for _, s := range w.waiting {
 		if !w.orders.noShipping || !s.transactions[0].ships {
@@ -119,15 +123,20 @@ func (w *shopWriters) take(luck *rand.Rand) (*story, int) {
 func (w *shopWriters) advance(s *story) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count.committed++; s.transactions[0].ships {
+	done := s.transactions[0]
+	if w.count.committed++; done.ships {
 		w.count.shipping--
 	}
-	if s.transactions = s.transactions[1:]; len(s.transactions) > 0 {
+	switch s.transactions = s.transactions[1:]; {
+	case done.parks:
+		w.parked = append(w.parked, s)
+		w.count.parked++
+	case len(s.transactions) > 0:
 		w.waiting = append(w.waiting, s)
-		return
+	default:
+		w.waiting = append(w.waiting, s.races...)
+		w.count.unfinished += len(s.races) - 1
 	}
-	w.waiting = append(w.waiting, s.races...)
-	w.count.unfinished += len(s.races) - 1
 }
 
 func (w *shopWriters) write(ctx context.Context, luck *rand.Rand) {
@@ -174,7 +183,7 @@ func (w *shopWriters) write(ctx context.Context, luck *rand.Rand) {
 			wait(50 * time.Millisecond)
 		}
 		w.advance(s)
-		if orders, _ := w.state(); !orders.hurry {
+		if orders, _ := w.state(); !orders.finish {
 			wait(shopPause)
 		}
 	}
