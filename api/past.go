@@ -32,7 +32,7 @@ func (c *checks) rows(r *spexv1.TransitionRequest) {
 		c.add(Malformed("once.key", "is 0", "give a hash of the row and the action"))
 	case alone && !r.SkipUnknown:
 		c.add(Malformed("skip_unknown", "is not set although action and to_state are empty", "set it: a past or links alone begin no instance"))
-	case alone && (r.Once != nil || r.FromState != "" || len(r.After) > 0):
+	case alone && (r.Once != nil && !r.Once.Ends || r.FromState != "" || len(r.After) > 0):
 		c.add(Malformed("action", "is empty, and so is to_state", "name the step that once, from_state or after is about, or leave these out"))
 	case r.Past.GetContinues() && !alone:
 		c.add(Malformed("past.continues", "is set in a request with a step", "send the later parts of a past without action and to_state"))

@@ -51,9 +51,14 @@ func (p *specState) firstJudged(c *statev1.Step, ended string) (first planned, c
 		return planned{model.Init(ended), stepAdopted, &adoption{past: ended}}, true
 	case o.GetFromState() != "":
 		return from(o.GetFromState(), o.GetFromState())
+	case o.GetReading().GetEarlierState() != "":
+		return from(o.GetReading().GetEarlierState(), o.GetReading().GetEarlierState())
+	case o.GetReading().GetExisted() && to == "":
+		return planned{kind: stepAdopted}, false
 	default:
 		ways, judges := p.waysOf(action, to), lookup.Judges(p.definition)
 		switch {
+		case o.GetReading().GetExisted() && action == "":
 		case to == initial && len(ways) == 0 && !p.beginsBy(action) && !p.wrongFirst(action, to): // the record of its creation
 			return planned{t: model.Init(initial)}, false
 		case len(ways) == 0 && judges && p.table().OnlyStays(action) && p.hasState(to): // it is forbidden there

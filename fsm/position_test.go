@@ -239,3 +239,34 @@ func TestAKeptInstanceGetsNoStepTwice(t *testing.T) {
 	}
 	r.gets(0, merged("completed", 2))
 }
+
+func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
+	r := newReader(t)
+	existed := func(earlier string) *typesv1.Reading {
+		return &typesv1.Reading{First: true, Last: true, Mapping: 1, Existed: true, EarlierState: earlier}
+	}
+	for id, c := range map[string]struct {
+		earlier, want string
+		seq           uint64
+	}{"without the old row": {"", "ok", 1}, "from a final state": {"completed", "forbidden", 2}, "saved again": {"active", "ok", 1}} {
+		res := r.do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
+		if effect(res.Effect) != effectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
+			t.Errorf("%s: %v, %s at step %d", id, res.Effect, res.Conformance, res.Ref.Seq)
+		}
+	}
+	ofRow := func(id, action string, line uint64, once *typesv1.Once) *statev1.Command {
+		cmd := ingested(id, "", line, 0, existed(""))
+		if cmd.GetStep().Action, cmd.GetStep().Observation.Once = action, once; action == "" {
+			cmd.GetStep().Observation.Mode = statev1.Observation_MODE_SKIP_UNKNOWN
+		}
+		return cmd
+	}
+	r.gets(effectSkipped, ofRow("no parent", "start", 2, &typesv1.Once{Key: 1, Fresh: true}))
+
+	// A key is that of another row once its row was deleted, and if the row is new.
+	r.gets(0, ofRow("saved again", "start", 3, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(effectUnchanged, ofRow("saved again", "start", 4, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(0, ofRow("saved again", "start", 5, &typesv1.Once{Key: 1, Fresh: true, Inserted: true}))
+	r.gets(effectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
+	r.gets(0, ofRow("saved again", "start", 7, &typesv1.Once{Key: 1, Fresh: true}))
+}

@@ -19,7 +19,10 @@ const (
 	noteMaybeErased   = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
 	noteMaybeRepeated = "steps that count once are dropped, since Spex cannot tell whether their rows have counted before, and their totals become unknown: " +
 		"set REPLICA IDENTITY FULL on their table"
-	noteNotAdopted   = "steps of child rows are not judged, since their instances are not adopted yet: they count in the totals once those are"
+	noteNoParent = "steps of child rows are not judged, since Spex does not know their instances: the parent's row is missing, is left out by when, " +
+		"or is not adopted yet; or the instance was erased, or pruned long ago"
+	noteNoEarlierState = "updates of rows are not judged, since Spex does not know their instances, which are adopted in the new state. " +
+		"They were pruned long ago, or erased, or are not adopted yet. With REPLICA IDENTITY FULL, they are judged by the old row"
 	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"
 	noteKept         = "instances are not judged anew, since they have steps from programs, from other mappings, or from before the start of this input"
 	noteWentBack     = "gap: Spex was restored or recovered, and lacks what was read since its backup, unless this input has it all. " +
@@ -39,12 +42,17 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 			p.Log.Warn("dropped a step that is out of order", args...)
 		}
 	case client.EffectSkipped:
-		if it.step.Adopt {
+		if once := it.step.Once; once != nil && !once.Ends && p.Mapping.Unknown == mapping.Adopt {
+			p.counts.Unplaced++
+			p.sayOnce(noteNoParent, "first", it.place.String(), "instance", it.step.Id)
+		} else if it.step.Adopt {
 			p.counts.Unplaced++
 			p.sayOnce(noteUnplaced, "first", it.place.String())
-		} else if once := it.step.Once; once != nil && !once.Ends && p.Mapping.Unknown == mapping.Adopt {
+		}
+	case client.EffectAdopted:
+		if read := it.step.Reading; read.GetExisted() && read.GetEarlierState() == "" && it.step.Action == "" && r.Seq == 1 {
 			p.counts.Unplaced++
-			p.sayOnce(noteNotAdopted, "first", it.place.String())
+			p.sayOnce(noteNoEarlierState, "first", it.place.String(), "instance", it.step.Id)
 		}
 	case client.EffectMaybeErased:
 		p.sayOnce(noteMaybeErased, "place", it.place.String())
@@ -52,7 +60,10 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 		p.sayOnce(noteMaybeRepeated, "place", it.place.String(), "instance", it.step.Id, "action", it.step.Action)
 	}
 	if r.Reading.GetOtherMapping() {
-		if p.sayOnce(noteOtherMapping); r.Effect == client.EffectAlreadyRead || r.Duplicate {
+		if p.Mapping.Source.Postgres == nil { // its changes come once, so there is nothing to do about it
+			p.sayOnce(noteOtherMapping)
+		}
+		if r.Effect == client.EffectAlreadyRead || r.Duplicate {
 			p.counts.OtherMapping++
 		}
 	}

@@ -2,8 +2,8 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
@@ -55,25 +55,17 @@ func (p output) Add(ctx context.Context, at source.Place, step *spexv1.Transitio
 
 // Skip implements join.Output.
 func (p output) Skip(place string, why error) error {
-	p.count(func(c *Counts) { c.Bad++ })
+	if p.count(func(c *Counts) { c.Bad++ }); errors.Is(why, mapping.ErrNoInstance) { // it stops no run, since its step may still come
+		p.logBad(place, fmt.Errorf("%w. Its step comes when its keys are filled; if that is rightly never, say so in once", why))
+		return nil
+	}
 	return p.badRecord(place, why)
 }
 
 // Mark implements join.Output.
 func (p output) Mark(stored func()) { p.queue.mark(stored) }
 
-// skipUnlinked counts the rows that have waited too long for their keys. They stop no run, since their steps may still come.
-func (p *Pipeline) skipUnlinked(now time.Time) {
-	if p.joiner == nil {
-		return
-	}
-	p.joiner.Unlinked.Expire(now.Add(-join.LinkPatience), func(row *join.Waiting) {
-		p.count(func(c *Counts) { c.Bad++ })
-		p.logBad(row.Place, fmt.Errorf("for a minute, %w. Its step comes when its keys are filled; if that is rightly never, say so in once", row.Why))
-	})
-}
-
-// isAside reports whether a request has only a past or links, so that nothing is left unchecked if its instance is unknown.
+// isAside reports whether a request has only a past, links or the end of a row, so that nothing is left unchecked if its instance is unknown.
 func isAside(step *spexv1.TransitionRequest) bool {
-	return step.Action == "" && step.ToState == "" && (step.Past != nil || len(step.Links) > 0)
+	return step.Action == "" && step.ToState == "" && (step.Past != nil || step.Once != nil || len(step.Links) > 0)
 }

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -64,6 +62,9 @@ func (rs *readings) begin(recovered int64) {
 func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) {
 	shared := rs.shared.Load()
 	if shared == nil {
+		for _, step := range steps {
+			step.Reading = nil
+		}
 		return
 	}
 	if rs.again != 0 {
@@ -92,10 +93,14 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
 			kind |= sourceTime
 		}
-		if step.Reading = shared[kind]; rs.again == 0 {
+		if step.Reading == nil && rs.again == 0 {
+			step.Reading = shared[kind]
 			continue
 		}
-		step.Reading = proto.CloneOf(step.Reading)
+		step.Reading = merged(shared[kind], step.Reading)
+		if rs.again == 0 {
+			continue
+		}
 		if step.Reading.From = rs.pass(at.Source, at.Major).first; !at.Global {
 			step.Reading.From = at.Major
 		}
@@ -137,4 +142,12 @@ func (rs *readings) endsEarly() bool {
 		}
 	}
 	return false
+}
+
+// merged returns a shared reading with what the mapping has said about a step, which may be nil. proto.Merge takes much longer.
+func merged(shared, own *typesv1.Reading) *typesv1.Reading {
+	return &typesv1.Reading{
+		First: shared.First, Last: shared.Last, Mapping: shared.Mapping, SkewMillis: shared.SkewMillis, AllowedSkewMillis: shared.AllowedSkewMillis,
+		Again: shared.Again, Recovered: shared.Recovered, SourceTime: shared.SourceTime, Existed: own.GetExisted(), EarlierState: own.GetEarlierState(),
+	}
 }

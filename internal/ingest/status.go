@@ -35,7 +35,7 @@ type Counts struct {
 	Effects                 [len(Effects)]int64
 	// OtherMapping counts the steps of records that were read before with another mapping. They may never have been judged.
 	OtherMapping int64
-	// Unplaced counts the steps that were to adopt an instance, and were skipped since their action leads to several states.
+	// Unplaced counts the steps that were to adopt an instance, and were not judged since nothing tells its state before them.
 	Unplaced int64
 	// Incomplete counts the records that were mapped without a column or an old value that the mapping needs.
 	Incomplete int64
@@ -185,7 +185,9 @@ func (p *Pipeline) watch(ctx context.Context) {
 	var first time.Time
 	var last Counts
 	for logged := time.Now(); signal.Sleep(ctx, time.Second) == nil; {
-		p.skipUnlinked(time.Now())
+		if p.joiner != nil {
+			p.joiner.Expire(time.Now())
+		}
 		c := p.Counts()
 		if first.IsZero() && c.Records > 0 {
 			first = time.Now()

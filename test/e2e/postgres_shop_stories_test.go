@@ -107,7 +107,6 @@ var plots = []func(s *story, total int){
 		refund := s.refunded(payment, total)
 		s.commit()
 		s.do("delete from refunds where id = %d", refund)
-		s.commit()
 		s.refunded(payment, total)
 	},
 	func(s *story, total int) { // deleted rows are still in the totals after all events of the test

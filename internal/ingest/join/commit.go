@@ -3,22 +3,14 @@ package join
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/fnv"
 	"slices"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/rows"
 	"github.com/spexio/spex/internal/ingest/source"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// maxSaid bounds what a commit remembers of the facts that it has sent. Beyond it, Spex drops the repetitions.
-const maxSaid = 100_000
 
 // positions numbers the steps that stand for rows, and not for changes. One change can make many facts true for one instance.
 type positions struct {
@@ -29,13 +21,6 @@ type positions struct {
 func (p *positions) next() *typesv1.Position {
 	p.at.Index++
 	return &typesv1.Position{Source: p.source, Major: p.at.Offset, Minor: p.at.Index << 8, Global: true}
-}
-
-// onceKey stands for a fact and a row. Spex keeps it.
-func onceKey(f *mapping.Fact, row string) uint64 {
-	h := fnv.New64a()
-	h.Write(append(binary.BigEndian.AppendUint32(nil, f.Name), row...))
-	return max(h.Sum64(), 1)
 }
 
 // A commit maps the changes of a transaction, in their order. A fact has the place of the first change after which its own row meets
@@ -55,16 +40,59 @@ func (c *commit) run(ctx context.Context) error {
 	if c.lateInsert && len(c.mapping.Facts) > 0 {
 		c.findBeginnings(ctx)
 	}
-	for c.number = range c.length {
-		ch := c.change(c.number)
-		if err := c.copies().Err(); err != nil {
-			return err
+	// The source puts deletions last, since only the commit tells that an instance does not go on in another row. But that of a child
+	// row is a step in its own place.
+	deletion := cmp.Or(c.firstDelete, c.length+1) - 1
+	for number := range c.length {
+		ch := c.change(number)
+		for ; deletion < c.length && ch.Kind != source.Resync; deletion++ {
+			gone := c.change(deletion)
+			if gone.Kind == source.Delete && gone.Position.Index > ch.Position.Index {
+				break
+			}
+			if c.number = deletion; gone.Kind == source.Delete {
+				if err := c.takeChild(ctx, &gone); err != nil {
+					return err
+				}
+			}
+		}
+		if c.number = number; c.copies().Err() != nil {
+			break
 		}
 		if err := c.take(ctx, &ch); err != nil {
 			return err
 		}
 	}
 	return c.copies().Err()
+}
+
+// takeChild sends the steps that a deletion has as that of a child row.
+func (c *commit) takeChild(ctx context.Context, ch *change) error {
+	c.record = &ch.Record
+	t := c.copies().tables[ch.Table]
+	n, edited := c.net.Get(string(ch.Row))
+	var steps []*request
+	var bad error
+	c.out.Map(ctx, func(m *mapping.Mapper) {
+		mapped, _ := m.MapJoined(c.record, c.then()) // it is counted in its turn
+		for _, step := range mapped {
+			if m.OfChild(step) && c.past.meanwhile(step) {
+				steps = append(steps, step)
+			}
+		}
+		for i := 0; edited && n.After == "" && i < len(t.Facts); i++ {
+			facts, err := c.deleted(m, t, t.Facts[i], n)
+			steps, bad = append(steps, c.ready(facts)...), cmp.Or(bad, err)
+		}
+	})
+	if err := c.copies().Err(); err != nil {
+		return err
+	} else if bad != nil {
+		if err := c.out.Skip(mapping.PlaceOf(c.record), bad); err != nil {
+			return err
+		}
+	}
+	return c.add(ctx, steps)
 }
 
 func (c *commit) copies() *copies { return c.transaction.copies }
@@ -103,7 +131,7 @@ func (c *commit) take(ctx context.Context, ch *change) error {
 		mapped, failure := m.MapJoined(c.record, find)
 		var steps []*request
 		for _, step := range mapped {
-			if c.past.meanwhile(step) {
+			if !m.OfChild(step) && c.past.meanwhile(step) {
 				steps = append(steps, step)
 			}
 		}
@@ -126,90 +154,10 @@ func (c *commit) take(ctx context.Context, ch *change) error {
 	if err = cmp.Or(c.copies().Err(), err); err == nil {
 		err = c.release(ctx, begun)
 	}
-	if err != nil || !edited || n.Last != c.number || n.Known && n.Before == n.After {
+	if err != nil || !edited || n.Last != c.number || n.Known && n.Before == n.After && !n.Moved {
 		return err
 	}
 	return c.reached(ctx, t, n)
-}
-
-// own returns the steps of a fact that have the place of the present change of its own row.
-func (c *commit) own(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*request, error) {
-	switch {
-	case f.Kind == mapping.Opening:
-		return nil, nil
-	case n.After == "" && n.Last == c.number:
-		return c.deleted(m, t, f, n)
-	case n.After == "":
-		return nil, nil
-	case n.Last != c.number && !m.Holds(f, t.editOf(c.record).after, c.now()):
-		return nil, nil
-	}
-	facts, err := c.became(m, t, f, n)
-	if len(facts) == 0 && err == nil && !n.Whole && f.Kind == mapping.Once && n.Last == c.number && m.Lacks(f, n.After) {
-		err = fmt.Errorf("once (%s) reads a large value that the update did not send: run ALTER TABLE %q REPLICA IDENTITY FULL", f.Place, t.Name)
-	}
-	return facts, err
-}
-
-// became returns the steps of a fact that the transaction has made true for a row, unless they were returned before.
-func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*request, error) {
-	key := onceKey(f, t.KeyOf(n.After))
-	if c.said[key] {
-		return nil, nil
-	}
-	if c.said == nil || len(c.said) >= maxSaid {
-		c.said = map[uint64]bool{}
-	}
-	c.said[key] = true
-	facts, why := m.Facts(f, n.After, c.now())
-	unlinked := errors.Is(why, mapping.ErrNoInstance)
-	if !unlinked {
-		if c.Unlinked.forget(key); why != nil || len(facts) == 0 {
-			return nil, why
-		}
-	}
-	var held []*request
-	var earlier error // it was counted in its time
-	if n.Known && n.Before != "" {
-		held, earlier = m.Facts(f, n.Before, c.then())
-	}
-	if unlinked && len(held) == 0 && !errors.Is(earlier, mapping.ErrNoInstance) {
-		if late := c.Unlinked.note(key, t.Name+", "+t.Describe(n.After), why); late != nil {
-			return nil, fmt.Errorf("too many rows wait for their keys, and the oldest is given up: %s: %w", late.Place, late.Why)
-		}
-	}
-	facts = slices.DeleteFunc(facts, func(step *request) bool {
-		return slices.ContainsFunc(held, func(was *request) bool { return mapping.Same(was, step) })
-	})
-	for _, step := range facts {
-		if f.Kind == mapping.Once {
-			step.Once, step.EventTime = &typesv1.Once{Key: key, Fresh: n.Known}, cmp.Or(step.EventTime, timestamppb.New(c.record.Time))
-		}
-	}
-	return facts, nil
-}
-
-// deleted returns the steps of on_delete, if the fact was true for a row that the transaction has deleted.
-func (c *commit) deleted(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*request, error) {
-	key := onceKey(f, t.KeyOf(t.editOf(c.record).row()))
-	if c.Unlinked.forget(key); f.OnDelete == "" || n.Before == "" {
-		return nil, nil
-	} else if !n.Known {
-		return nil, fmt.Errorf("on_delete (%s) needs the deleted row, which the database did not send", f.Place)
-	}
-	held, err := m.Facts(f, n.Before, c.then())
-	if errors.Is(err, mapping.ErrNoInstance) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	for i, step := range held {
-		held[i] = &request{
-			Spec: step.Spec, Id: step.Id, Action: f.OnDelete, Data: step.Data, SkipUnknown: true, EventTime: timestamppb.New(c.record.Time),
-			Once: &typesv1.Once{Key: key, Fresh: true, Ends: true},
-		}
-	}
-	return held, nil
 }
 
 // reached sends the facts of unchanged rows whose keys lead to a row that has changed, or did so before.

@@ -148,6 +148,9 @@ type edit struct {
 	before, after rows.Row
 	// known is set if before is the row as it was, or there was none.
 	known bool
+	// moved is the row as it was under another key, as far as movedKnown says. Under this key there was none.
+	moved      rows.Row
+	movedKnown bool
 	// whole is set if after lacks no column.
 	whole bool
 }
@@ -155,8 +158,13 @@ type edit struct {
 func (t *table) editOf(r *source.Record) (e edit) {
 	record := jsonrecords.Value(r.JSON)
 	e.after, e.whole = t.columns.Of(record.Get(afterPath))
-	if record.Get(opPath) == `"c"` || r.NewKey && t.HasKey() { // the old key has a deletion of its own
+	if record.Get(opPath) == `"c"` {
 		e.known = true
+	} else if r.NewKey && t.HasKey() { // the old key has a deletion of its own
+		e.moved, e.movedKnown = t.columns.Of(record.Get(beforePath))
+		if e.known = true; e.moved == "" && !t.onlyKey { // a row that is only its key is another row now
+			e.moved = e.after
+		}
 	} else if e.before, e.known = t.columns.Of(record.Get(beforePath)); e.before == "" {
 		e.before, e.known = e.after, t.onlyKey
 	}

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -105,7 +106,7 @@ func (w *world) set(table string, id int, to row) {
 		fallthrough
 	default:
 		if w.tables[table][id] = to; table != "links" {
-			to["id"] = id
+			to["id"], to["amount"] = id, cmp.Or(to["amount"], any(0))
 		}
 	}
 	tx := &w.behind[len(w.behind)-1]
@@ -113,6 +114,7 @@ func (w *world) set(table string, id int, to row) {
 		JSON: text(row{"op": op, "before": old, "after": to, "source": row{"table": table}}), Kind: kind, Table: table, Key: w.Key(table),
 		Position: source.Position{Stream: table, Offset: w.lsn, Index: uint64(len(*tx) + 1)}, Time: time.Unix(int64(w.lsn), 0),
 	})
+	slices.SortStableFunc(*tx, func(a, b source.Record) int { return int(a.Kind) - int(b.Kind) }) // deletions come last
 }
 
 // facts is what the mapping means, by loops over all rows.
@@ -147,6 +149,8 @@ type recorder struct {
 	steps  []*request
 	bad    []string
 	marks  int
+	// forgotten has the instances that were told to forget the key of a row.
+	forgotten []string
 }
 
 func (o *recorder) Map(_ context.Context, f func(*mapping.Mapper)) { f(o.mapper) }
@@ -177,6 +181,10 @@ func (o *recorder) Skip(place string, why error) error {
 // take returns the steps so far in words, and forgets them.
 func (o *recorder) take() (words []string) {
 	for _, s := range o.steps {
+		if s.Action == "" && s.Once != nil {
+			o.forgotten = append(o.forgotten, s.Id)
+			continue
+		}
 		words = append(words, strings.Join(strings.Fields(fmt.Sprint(s.Id, " ", s.Action, s.ToState, " ", s.Data["row"], " ", strings.Join(s.Links, ","))), " "))
 	}
 	o.steps = nil
@@ -300,7 +308,7 @@ func TestStepsAreTheFactsThatEachCommitMakesTrue(t *testing.T) {
 				r.deliver()
 				var last uint64
 				for _, s := range r.steps {
-					if seen[s.Action]++; s.Position.Minor <= last || !s.Once.Fresh {
+					if seen[s.Action]++; s.Position.Minor <= last || !s.Once.Fresh && !s.Once.Ends {
 						t.Fatalf("seed %d: %v is not fresh, or not after the step before it", seed, s)
 					}
 					last = s.Position.Minor
@@ -333,7 +341,7 @@ func TestThePastIsThatOfTheSnapshot(t *testing.T) {
 		got, stepped, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
 		for _, s := range r.steps {
 			if s.Once != nil {
-				if stepped[s.Id] = true; s.Adopt {
+				if stepped[s.Id] = true; !s.Once.Ends && !s.Reading.GetExisted() {
 					t.Errorf("seed %d: %v may adopt its order in a wrong state", seed, s)
 				}
 				continue
@@ -378,6 +386,15 @@ func TestOrderWithinATransaction(t *testing.T) {
 			w.set("orders", 1, row{"status": "new"})
 			w.set("orders", 1, row{"status": "paid"})
 		}, "o1 new, o1 pay 5, o1 pay 6, o1 paid"},
+		"a deletion has its own place": {func(w *world) {
+			w.set("orders", 1, row{"status": "new"})
+			w.set("payments", 5, row{"status": "open", "order_id": 1})
+			w.set("refunds", 7, row{"status": "done", "payment_id": 5})
+			w.begin()
+			w.set("refunds", 7, nil)
+			w.set("refunds", 8, row{"status": "done", "payment_id": 5})
+			w.set("orders", 1, row{"status": "closed"})
+		}, "o1 new, o1 refund 7, o1 void 7, o1 refund 8, o1 closed"},
 		"what the commit does not have is no step": {func(w *world) {
 			w.set("payments", 5, row{"status": "done", "order_id": 1})
 			w.set("payments", 5, row{"status": "open", "order_id": 1})
@@ -388,8 +405,9 @@ func TestOrderWithinATransaction(t *testing.T) {
 			r.joiner.spillBytes = limit
 			r.must(r.joiner.Load(t.Context(), r.world, nil))
 			r.begin()
-			c.write(r.world)
-			r.deliver()
+			for c.write(r.world); len(r.behind) > 0; {
+				r.deliver()
+			}
 			if got := strings.Join(r.take(), ", "); got != c.want {
 				t.Errorf("%s, in %d bytes: %s, want %s", name, limit, got, c.want)
 			}
@@ -430,13 +448,11 @@ func TestRowsThatLeadNowhereAreNamedBeforeTheyAreConfirmed(t *testing.T) {
 	commit(func() { r.set("parcels", 2, row{"status": "done"}) }, 1)
 	commit(func() { r.set("links", 0, row{"order_id": 9, "parcel_id": 1}) }, 2)
 	commit(func() { r.set("links", 0, nil) }, 2) // its step is taken
-	var late []string
-	note := func(w *Waiting) { late = append(late, w.Place) }
-	if r.joiner.Unlinked.Expire(time.Now().Add(-LinkPatience), note); len(late) > 0 {
-		t.Errorf("no patience with %v", late)
+	if r.joiner.Expire(time.Now()); len(r.bad) > 0 {
+		t.Errorf("no patience with %v", r.bad)
 	}
-	if r.joiner.Unlinked.Expire(time.Now().Add(time.Second), note); !slices.Equal(late, []string{"parcels, id=2"}) || confirmed != 5 {
-		t.Errorf("%v are late, and %d is confirmed", late, confirmed)
+	if r.joiner.Expire(time.Now().Add(2 * linkPatience)); len(r.bad) != 1 || !strings.HasPrefix(r.bad[0], "parcels, id=2: ") || confirmed != 5 {
+		t.Errorf("%v are late, and %d is confirmed", r.bad, confirmed)
 	}
 	commit(func() { r.set("parcels", 2, row{"status": "done"}) }, 6) // it was named once
 	commit(func() { r.set("links", 1, row{"order_id": 8, "parcel_id": 2}) }, 7)
@@ -516,5 +532,117 @@ func TestLinksGoBothWays(t *testing.T) {
 	}
 	if got := strings.Join(r.take(), ", "); got != "p5 open, p5 open, p5 o1, o1 p5, p5 open" {
 		t.Error(got)
+	}
+}
+
+func TestWithUndoTheStepsAddUpToTheRows(t *testing.T) {
+	text := strings.ReplaceAll(strings.Replace(shop, "    on_delete: {action: void}\n", "    undo: void\n", 1), "data: {row: e.after.id}}", "data: {row: e.after.id}, undo: void}")
+	text = strings.ReplaceAll(text, "{row: e.after.id}", "{row: e.after.id, amount: e.after.amount}")
+	rng, r := rand.New(rand.NewPCG(1, 43)), newRig(t, text)
+	r.must(r.joiner.Load(t.Context(), r.world, nil))
+	type counted struct {
+		id  string
+		key uint64
+	}
+	open, undone := map[counted]string{}, 0
+	for range 400 {
+		r.churn(rng)
+		if id := rng.IntN(4); r.tables["refunds"][id] != nil {
+			edited := maps.Clone(r.tables["refunds"][id])
+			edited["amount"] = rng.IntN(3)
+			r.set("refunds", id, edited)
+		}
+		r.deliver()
+		for _, s := range r.steps {
+			c, says := counted{s.Id, s.Once.Key}, s.Data["row"]+" "+s.Data["amount"]
+			switch was, has := open[c]; {
+			case s.Action == "":
+			case s.Action == "void" && strings.HasSuffix(was, " "+says):
+				delete(open, c)
+				undone++
+			case s.Action == "void" || has:
+				t.Fatalf("%v comes after %q", s, was)
+			default:
+				open[c] = s.Action + " " + says
+			}
+		}
+		r.steps = nil
+		got := map[string]bool{}
+		for c, step := range open {
+			words := strings.Split(step, " ")
+			got[c.id+" "+words[0]+" "+words[1]] = true
+			if id := int(words[1][0] - '0'); words[0] == "refund" && words[2] != fmt.Sprint(r.tables["refunds"][id]["amount"]) {
+				t.Fatalf("%s has %s, and the row is %v", c.id, step, r.tables["refunds"][id])
+			}
+		}
+		if !maps.Equal(got, r.facts()) {
+			t.Fatalf("the steps add up to %v, and the rows to %v", got, r.facts())
+		}
+	}
+	if undone < 50 {
+		t.Errorf("only %d steps were taken back", undone)
+	}
+}
+
+func TestAKeyMayComeAgainWithAnotherRow(t *testing.T) {
+	r := newRig(t, shop)
+	r.must(r.joiner.Load(t.Context(), r.world, nil))
+	var inserted []bool
+	for _, to := range []row{{"status": "done", "order_id": 1}, {"status": "open", "order_id": 1}, nil, {"status": "open", "order_id": 1}, {"status": "done", "order_id": 1}} {
+		r.begin()
+		r.set("payments", 5, to)
+		r.deliver()
+	}
+	for _, s := range r.steps {
+		inserted = append(inserted, s.Once.Inserted)
+	}
+	if r.take(); !slices.Equal(inserted, []bool{true, false, false}) || !slices.Equal(r.forgotten, []string{"o1"}) {
+		t.Errorf("inserted: %v; told to forget: %v", inserted, r.forgotten)
+	}
+}
+
+func TestARowWithANewKeyCountsOnce(t *testing.T) {
+	for old, bad := range map[string]int{`{"id":5,"status":"done","order_id":1}`: 0, "null": 1} {
+		r := newRig(t, shop)
+		r.must(r.joiner.Load(t.Context(), r.world, nil))
+		r.begin()
+		r.behind[0] = []source.Record{{
+			JSON: `{"op":"u","before":` + old + `,"after":{"id":6,"status":"done","order_id":1},"source":{"table":"payments"}}`, Table: "payments", NewKey: true,
+		}}
+		if r.deliver(); len(r.steps) > 0 || len(r.bad) != bad {
+			t.Errorf("with the old row %s: %v, %q", old, r.steps, r.bad)
+		}
+	}
+}
+
+func TestTheDeletionOfAChildIsNotOlderThanWhatFollowsIt(t *testing.T) {
+	r := newRig(t, `
+name: shop
+source: {postgres: {tables: [orders, payments]}}
+steps:
+  - {spec: order, table: orders, id: e.after.id, state: e.after.status}
+  - {spec: order, table: payments, id: e.after.order_id, action: '"add"', data: {row: e.after.id}, on_delete: {action: remove}}`)
+	r.must(r.joiner.Load(t.Context(), r.world, nil))
+	r.tables["payments"][5], r.tables["orders"][2] = row{"id": 5, "order_id": 1}, row{"id": 2}
+	r.begin()
+	r.set("orders", 2, nil)
+	r.set("payments", 5, nil)
+	r.set("payments", 6, row{"order_id": 1})
+	if r.deliver(); strings.Join(r.take(), ", ") != "1 remove 5, 1 add 6, 2" {
+		t.Error(r.steps)
+	}
+}
+
+func TestExistingRowsMayStillGetTheirKeys(t *testing.T) {
+	r := newRig(t, shop)
+	r.begin()
+	r.set("payments", 1, row{"status": "done", "order_id": nil})
+	r.set("payments", 2, row{"status": "done", "order_id": nil})
+	r.adopt(source.Adoption{})
+	r.begin()
+	r.set("payments", 1, row{"status": "done", "order_id": 7})
+	r.deliver()
+	if r.joiner.Expire(time.Now().Add(2 * linkPatience)); len(r.bad) != 1 || !strings.HasPrefix(r.bad[0], "payments, existing row, id=2: ") {
+		t.Error(r.bad)
 	}
 }

@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/rows"
@@ -20,22 +21,24 @@ type Output interface {
 	Take(ctx context.Context, r *source.Record, f func(*mapping.Mapper) ([]*request, error)) error
 	// Add stores a step that has no record of its own.
 	Add(ctx context.Context, at source.Place, step *request) error
-	// Skip counts something as not checked.
+	// Skip counts something as not checked. It may be called concurrently.
 	Skip(place string, why error) error
 	// Mark is that of source.Sink, and may be called concurrently.
 	Mark(stored func())
 }
 
-// A Joiner stands between a source and an Output. Unlinked may be called concurrently, and the rest from one goroutine at a time.
+// A Joiner stands between a source and an Output. Expire may be called concurrently, and the rest from one goroutine at a time.
 type Joiner struct {
 	mapping *mapping.Mapping
 	out     Output
 	log     *slog.Logger
 	plan    []*mapping.Table
+	// rowless has the specifications that may have instances which no existing row adopts.
+	rowless map[string]bool
 	// spillBytes is the memory for each part of a transaction.
 	spillBytes int
-	// Unlinked has the rows whose steps wait for a key.
-	Unlinked Unlinked
+	// changed has the rows whose steps wait for a key, and found the existing rows that do.
+	changed, found unlinked
 
 	// The rest belongs to the last Load. copies is nil if nothing was needed, and past unless the existing rows are being read.
 	copies *copies
@@ -46,10 +49,14 @@ type Joiner struct {
 // New returns nil if the mapping needs no Joiner.
 func New(m *mapping.Mapping, out Output, log *slog.Logger) *Joiner {
 	plan := m.Tables()
-	if len(plan) == 0 {
+	if len(plan) == 0 && !(m.Source.Postgres != nil && m.DeletesChildren()) {
 		return nil
 	}
-	return &Joiner{mapping: m, out: out, log: log, plan: plan, spillBytes: rows.SpillBytes, Unlinked: Unlinked{pass: out.Mark}}
+	rowless := map[string]bool{}
+	for _, f := range m.Facts {
+		rowless[f.Spec] = !m.AdoptsAll(f.Spec)
+	}
+	return &Joiner{mapping: m, out: out, log: log, plan: plan, rowless: rowless, spillBytes: rows.SpillBytes, changed: unlinked{pass: out.Mark}}
 }
 
 // Close deletes the copies. It may be called again.
@@ -60,7 +67,8 @@ func (j *Joiner) Close() {
 	if j.copies != nil {
 		j.copies.Close()
 	}
-	j.Unlinked.reset()
+	j.changed.reset()
+	j.found.reset()
 	j.copies, j.open, j.past = nil, nil, nil
 }
 
@@ -119,7 +127,7 @@ func (j *Joiner) Put(ctx context.Context, r source.Record) error {
 func (j *Joiner) Mark(stored func()) {
 	switch {
 	case j.past == nil:
-		j.Unlinked.mark(stored)
+		j.changed.mark(stored)
 	case j.past.caughtUp:
 		j.out.Mark(stored)
 	default:
@@ -149,4 +157,31 @@ func (j *Joiner) CaughtUp(ctx context.Context) error { return j.past.restate(ctx
 func (j *Joiner) Adopted() {
 	j.past.drop()
 	j.past = nil
+	j.found.restart()
+}
+
+// Expire counts the rows as not checked that have led to no instance for a minute.
+func (j *Joiner) Expire(now time.Time) {
+	for _, u := range []*unlinked{&j.changed, &j.found} {
+		u.expire(now.Add(-linkPatience), j.giveUp)
+	}
+}
+
+func (j *Joiner) giveUp(w *waiting) {
+	_ = j.out.Skip(w.place, w.why) // mapping.ErrNoInstance ends no run
+}
+
+// await notes a row that leads to no instance.
+func (j *Joiner) await(u *unlinked, key uint64, place string, why error, since time.Time) {
+	if late := u.note(key, place, why, since); late != nil {
+		j.giveUp(late)
+	}
+}
+
+// linked says that a row waits no longer.
+func (j *Joiner) linked(key uint64) {
+	if j.past == nil { // before that, found is ahead of the changes
+		j.changed.forget(key)
+		j.found.forget(key)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/rows"
@@ -36,8 +37,6 @@ type past struct {
 	unseen map[string][]string
 	// owed has the specifications of the instances that get their past in a request of its own, by their ids.
 	owed *rows.Spill[string]
-	// rowless has the specifications that may have instances which no existing row adopts.
-	rowless map[string]bool
 	// long has the instances that have got a past in several parts. They get it once, however many rows adopt them.
 	long map[string]bool
 	// caughtUp is set once the changes before the snapshot are over. mark is the last of their marks.
@@ -48,10 +47,10 @@ type past struct {
 func newPast(j *Joiner, a *source.Adoption) *past {
 	p := &past{
 		Joiner: j, Adoption: a, positions: positions{j.mapping.SourceOf(a.At.Stream), a.At}, space: j.copies.Space(),
-		empty: map[string]*typesv1.Past{}, owed: rows.NewSpill[string](j.copies.Scratch, j.spillBytes), unseen: map[string][]string{}, rowless: map[string]bool{}, long: map[string]bool{},
+		empty: map[string]*typesv1.Past{}, owed: rows.NewSpill[string](j.copies.Scratch, j.spillBytes), unseen: map[string][]string{}, long: map[string]bool{},
 	}
 	for _, f := range j.mapping.Facts {
-		if p.rowless[f.Spec] = !j.mapping.AdoptsAll(f.Spec); f.Kind == mapping.Link {
+		if f.Kind == mapping.Link {
 			continue
 		}
 		e := cmp.Or(p.empty[f.Spec], &typesv1.Past{})
@@ -84,18 +83,14 @@ func (p *past) load(ctx context.Context, from source.Database) error {
 		if len(t.Facts) == 0 {
 			continue
 		}
-		var n, unlinked int64
-		var first string
+		var n int64
 		if err := from.Rows(ctx, t.Name, t.names, func(text string) error {
 			n++
 			row := rows.Row(text)
 			for _, f := range t.Facts {
-				switch bad := p.note(ctx, f, t.KeyOf(row), row); {
-				case errors.Is(bad, mapping.ErrNoInstance):
-					if unlinked++; first == "" {
-						first = t.Describe(row)
-					}
-				case bad != nil:
+				if bad := p.note(ctx, f, t.KeyOf(row), row); errors.Is(bad, mapping.ErrNoInstance) {
+					p.await(&p.found, onceKey(f, t.KeyOf(row)), t.Name+", existing row, "+t.Describe(row), bad, time.Time{})
+				} else if bad != nil {
 					if err := p.out.Skip(t.Name+", existing row, "+t.Describe(row), bad); err != nil {
 						return err
 					}
@@ -105,9 +100,7 @@ func (p *past) load(ctx context.Context, from source.Database) error {
 		}); err != nil {
 			return err
 		}
-		if p.log.Info("the rows that give totals and links are read", "table", t.Name, "rows", n); unlinked > 0 {
-			p.log.Warn("existing rows meet the condition of once and lead to no instance, so they are in no totals", "table", t.Name, "rows", unlinked, "first", first)
-		}
+		p.log.Info("the rows that give totals and links are read", "table", t.Name, "rows", n)
 	}
 	p.copies.Flush()
 	return p.copies.Err()
@@ -152,9 +145,6 @@ func (p *past) meanwhile(step *request) bool {
 	ofChild := step.Once != nil || len(step.Links) > 0
 	if ofChild && p.Gap {
 		return false // its instance may have its state from before the gap
-	}
-	if step.Once != nil && step.Adopt {
-		step.Adopt, step.SkipUnknown = false, true // its own row will adopt the instance, in the right state
 	}
 	if actions := p.unseen[step.Spec]; len(actions) > 0 && !step.Forget && !step.Resync && step.Action+step.ToState != "" {
 		step.Past = &typesv1.Past{Actions: actions, More: true}

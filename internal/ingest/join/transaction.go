@@ -13,6 +13,8 @@ type transaction struct {
 	// records has the changes by their numbers, up to length.
 	records *rows.Spill[change]
 	length  int
+	// firstDelete is the number of the first deletion, plus one. The source puts them last, in their order.
+	firstDelete int
 	// net has what became of each row of the plan's tables.
 	net *rows.Spill[net]
 	// earlier has the copies as they were before, once pinned is set.
@@ -38,6 +40,8 @@ type (
 		// Before and After are the row at both ends of the transaction. Known and Whole are as in an edit.
 		Before, After rows.Row
 		Known, Whole  bool
+		// Inserted is set if the transaction has inserted it, and Moved if it has had another key.
+		Inserted, Moved bool
 		// Last is the number of its last change.
 		Last int
 	}
@@ -78,6 +82,9 @@ func (tx *transaction) add(r *source.Record) {
 		}
 	}
 	tx.records.Set(strconv.Itoa(tx.length), c, len(r.JSON))
+	if r.Kind == source.Delete && tx.firstDelete == 0 {
+		tx.firstDelete = tx.length + 1
+	}
 	tx.length++
 }
 
@@ -86,7 +93,10 @@ func (tx *transaction) apply(t *table, e edit) string {
 	key := t.netKey(e.row())
 	n, seen := tx.net.Get(key)
 	if !seen {
-		n = net{Before: e.before, Known: e.known}
+		n = net{Before: e.before, Known: e.known, Inserted: e.before == "" && e.moved == ""}
+		if e.moved != "" {
+			n.Moved, n.Before, n.Known = true, e.moved, e.movedKnown
+		}
 	}
 	n.After, n.Whole, n.Last = e.after, e.whole, tx.length
 	if t.Kept {
@@ -114,5 +124,5 @@ func (tx *transaction) end() {
 	tx.net.Clear()
 	tx.begun.Clear()
 	tx.held.Clear()
-	tx.length, tx.pinned, tx.firstEdit, tx.lateInsert = 0, false, 0, false
+	tx.length, tx.firstDelete, tx.pinned, tx.firstEdit, tx.lateInsert = 0, 0, false, 0, false
 }

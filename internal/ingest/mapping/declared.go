@@ -85,6 +85,7 @@ func (d *declared) unknownNames(s *Step) (misfits []string) {
 		at := s.onDeleteAt.String() + ": on_delete"
 		misfits = slices.Concat(d.unknown(at, "action", s.onDelete.Action, false), d.unknown(at, "state", s.onDelete.State, false))
 	}
+	misfits = append(misfits, d.unknown(s.Place.String()+": undo", "action", s.undo, false)...)
 	for _, x := range []*expression{s.action, s.state, s.from} {
 		if x == nil {
 			continue

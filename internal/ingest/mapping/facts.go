@@ -22,6 +22,8 @@ type Fact struct {
 	Kind FactKind
 	// Action is empty for a Link, and OnDelete unless the deletion of a row is a step.
 	Action, OnDelete string
+	// Undoes is set if OnDelete also takes the step back when the row changes what it says.
+	Undoes bool
 	// Name stands for its table and action, and stays when the step is edited. Seed also stands for the rows that it holds for, and
 	// for what it says. Spex keeps both, so a change of how they are made reads all rows again.
 	Name, Seed uint32
@@ -95,6 +97,7 @@ func (p parser) once(m *Mapping, s *Step, step, _ *yaml.Node) error {
 	f := m.addFact(Once, s, action, step)
 	switch d := s.onDelete; {
 	case d == nil || d.Skip:
+		f.OnDelete, f.Undoes = s.undo, s.undo != ""
 	case d.Action == "" || d.State != "":
 		return p.fail(&yaml.Node{Line: s.onDeleteAt.Line}, "on_delete of a step with once is skip, or has only an action", "for example, {action: void}")
 	default:
@@ -252,6 +255,17 @@ func (p *Mapper) Facts(f *Fact, row jsonrecords.Value, find Lookup) (facts []*sp
 		return nil, lacks
 	}
 	return facts, p.err
+}
+
+// Instances returns those to which a row leads, whether it meets the condition of the fact or not.
+func (p *Mapper) Instances(f *Fact, row jsonrecords.Value, find Lookup) (ids []string) {
+	p.record, p.err = expr.Record{JSON: `{"after":` + row + "}"}, nil
+	p.eachJoined(f.Step, find, func() {
+		if id, err := p.nameOf(f.id); err == nil && spec.CheckIdentifier("", id) == nil && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	})
+	return ids
 }
 
 // Holds reports whether a row meets the condition of a fact.

@@ -149,3 +149,21 @@ func TestATableThatGetsInstancesIsReadAgain(t *testing.T) {
 		t.Errorf("the seeds stay %d", after)
 	}
 }
+
+func TestAnUpdateSaysThatItsRowHasExisted(t *testing.T) {
+	const old = `{"id":1,"status":"cancelled","kind":"draft"}`
+	for _, c := range []struct{ when, op, before, want string }{
+		{"true", "u", old, "true cancelled"},
+		{`e.source.table == "orders"`, "u", "null", "true "},
+		{"true", "c", "null", "false "},
+		{`e.after.kind == "shop"`, "u", old, "false "}, // it has just become an instance
+		{`e.after.kind == "shop"`, "u", "null", "false "},
+		{`e.after.kind != "test"`, "u", old, "true cancelled"},
+	} {
+		p := parsed(t, shopSource+"steps: [{spec: order, id: e.after.id, state: e.after.status, when: '"+c.when+"'}]").NewMapper()
+		steps, err := p.Map(&source.Record{JSON: `{"op":"` + c.op + `","before":` + c.before + `,"after":{"id":1,"status":"active","kind":"shop"},"source":{"table":"orders"}}`})
+		if err != nil || fmt.Sprint(steps[0].Reading.GetExisted(), " ", steps[0].Reading.GetEarlierState()) != c.want {
+			t.Errorf("%+v: %v, %v", c, steps, err)
+		}
+	}
+}

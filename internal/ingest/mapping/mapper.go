@@ -30,6 +30,8 @@ type Mapper struct {
 	steps      []*spexv1.TransitionRequest
 	err        error
 	lastMissed []string
+	// children has those of steps that OfChild is true for.
+	children []*spexv1.TransitionRequest
 	// stream is that of the last record, and source its name in a position.
 	stream, source string
 	usage
@@ -75,7 +77,7 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 	}
 	p.record.JSON = p.record.JSON.Resolved(p.nested...)
 	p.noteRecord(p.record.JSON)
-	p.origin = origin{}
+	p.origin, p.children = origin{}, nil
 	for i, s := range p.m.Steps {
 		if s.once || !p.reaches(s) || r.Kind == source.Delete && p.m.onDeleteOf(s, r).Skip {
 			continue
@@ -129,6 +131,7 @@ func (p *Mapper) step(s *Step, r *source.Record) *spexv1.TransitionRequest {
 	switch r.Kind {
 	case source.Change:
 		p.change(step, s)
+		p.noteExisted(step, s, r)
 	case source.Delete:
 		d := p.m.onDeleteOf(s, r)
 		step.Action, step.ToState, step.Forget, step.SkipUnknown = d.Action, d.State, d == OnDelete{}, true
@@ -139,6 +142,9 @@ func (p *Mapper) step(s *Step, r *source.Record) *spexv1.TransitionRequest {
 		}
 		if s.onDelete != nil && !step.Forget {
 			step.Data = p.fields(s.data, spec.CheckData)
+		}
+		if s.deletesChild() {
+			p.children = append(p.children, step)
 		}
 	default:
 		step.ToState, step.Meta = p.name(s.state, spec.CheckState), p.fields(s.meta, spec.CheckMeta)

@@ -67,6 +67,8 @@ type Step struct {
 	// once is set for a step that is a Fact. Its condition is in when.
 	once  bool
 	reads []read
+	// undo is the action of the key undo.
+	undo string
 	// number is its place in Mapping.allSteps.
 	number int
 	// tied is set if the key table names it, maybe with a schema.

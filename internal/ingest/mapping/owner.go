@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // A role says what the rows of a step are to its instances. Only the deletion of an instance's own row ends the instance.
@@ -56,4 +57,16 @@ func (m *Mapping) owners(spec string) []*Step {
 	steps := slices.DeleteFunc(slices.Clone(m.Steps), func(s *Step) bool { return s.Spec != spec || s.role == child })
 	slices.SortStableFunc(steps, func(a, b *Step) int { return int(b.role) - int(a.role) })
 	return steps
+}
+
+// DeletesChildren reports whether the deletion of a child row is a step, other than by once.
+func (m *Mapping) DeletesChildren() bool { return slices.ContainsFunc(m.Steps, (*Step).deletesChild) }
+
+func (s *Step) deletesChild() bool {
+	return s.role == child && !s.once && s.onDelete != nil && !s.onDelete.Skip && *s.onDelete != OnDelete{}
+}
+
+// OfChild reports whether one of the last steps that were mapped stands for the deletion of a child row.
+func (p *Mapper) OfChild(step *spexv1.TransitionRequest) bool {
+	return slices.Contains(p.children, step)
 }

@@ -23,7 +23,7 @@ const MaxBytes = 1 << 20
 
 var (
 	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
-	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete"}
+	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -213,6 +213,8 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 				named, err = p.table(m, value, s.Table)
 			}
 			s.Table, s.schema, s.tied = named.table, named.schema, true
+		case "undo":
+			s.undo, err = p.name(k, value, spec.CheckAction)
 		case "opening", "parent": // facts reads them
 		case "on_delete":
 			s.onDelete, s.onDeleteAt = new(OnDelete), p.place(key)
@@ -244,6 +246,8 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 		return nil, p.fail(n, "the step has no id", "name the field that identifies the instance, such as id: e.id")
 	case s.state == nil && s.action == nil:
 		return nil, p.fail(n, "the step has neither state nor action", "for example, state: e.status")
+	case s.undo != "" && (!s.once || s.onDelete != nil):
+		return nil, p.fail(n, "undo is for a step with once, and without on_delete", "it also covers the deletion of the row")
 	case !s.tied && s.when != nil:
 		s.Table = s.when.Requires("source", "table")
 	}

@@ -74,7 +74,7 @@ func (p *Mapper) Unused() (notes []string) {
 	if p.records == 0 {
 		return nil
 	}
-	for i, s := range p.m.allSteps() {
+	for i, s := range p.m.Steps {
 		if !p.matched[i] && s.when != nil {
 			note := fmt.Sprintf("%s: no record has matched %s", s.when.place, s.when)
 			if hint := p.Hint(p.lacks[i]); hint != "" {

@@ -35,6 +35,9 @@ type tableOutline struct {
 	// Files is a hash of the numbers of the files with its rows.
 	Files   uint32
 	Columns []columnOutline
+	// Attached has the partitions that were tables of their own before, and filled those of them that have had rows.
+	Attached []uint32 `json:",omitempty"`
+	filled   []uint32
 	// born is the transaction that made the table.
 	born uint32
 }
@@ -61,6 +64,9 @@ select p.oid::int8 as publication, p.xmin::text::int8 as publicationxmin, to_jso
   (with recursive tree(oid) as (select c.oid union all
     select inhrelid from pg_inherits join tree on inhparent = tree.oid join pg_class on pg_class.oid = inhrelid and relispartition)
     select string_agg(relfilenode::text, ' ' order by oid) from tree join pg_class using (oid)) as files,
+  array(select json_build_object('oid', d.oid::int8, 'filled', d.relpages > 0 or pg_stat_get_tuples_inserted(d.oid) > 0)
+    from pg_inherits i join pg_class d on d.oid = i.inhrelid and d.relispartition and d.relkind = 'r' join pg_type y on y.oid = d.reltype
+    where c.relkind = 'p' and y.xmin::text <> i.xmin::text and c.oid in (select relid from pg_partition_ancestors(d.oid))) as attached,
   array(select json_build_object('name', attname, 'number', attnum, 'xmin', a.xmin::text::int8, 'labels',
       array(select e.oid || ' ' || enumlabel from pg_enum e where enumtypid in (y.oid, y.typbasetype, y.typelem) order by e.oid))
     from pg_attribute a join pg_type y on y.oid = atttypid where attrelid = c.oid and attnum > 0 order by attnum) as columns
@@ -83,7 +89,11 @@ func (s *session) readOutline(ctx context.Context) (now outline, err error) {
 		Publication, PublicationXmin, OID, Born uint32
 		Settings, Files                         string
 		Routes                                  []string
-		Columns                                 []struct {
+		Attached                                []struct {
+			OID    uint32
+			Filled bool
+		}
+		Columns []struct {
 			Name   string
 			Number int
 			Xmin   uint32
@@ -96,6 +106,11 @@ func (s *session) readOutline(ctx context.Context) (now outline, err error) {
 	hash := func(text string) uint32 { return crc32.ChecksumIEEE([]byte(text)) }
 	for i, row := range rows {
 		t := tableOutline{Name: s.tables[i].String(), OID: row.OID, Routes: row.Routes, Files: hash(row.Files), born: row.Born}
+		for _, p := range row.Attached {
+			if t.Attached = append(t.Attached, p.OID); p.Filled {
+				t.filled = append(t.filled, p.OID)
+			}
+		}
 		for _, c := range row.Columns {
 			column := columnOutline{Name: c.Name, Number: c.Number, Xmin: c.Xmin, unread: !s.readsColumn(s.tables[i], c.Name)}
 			for _, label := range c.Labels {
@@ -139,6 +154,8 @@ func (o outline) hides(now outline) string {
 			return fmt.Sprintf("table %s was not in the mapping for a time", t.Name)
 		case old.OID != t.OID:
 			return fmt.Sprintf("table %s was dropped, or replaced by another of its name", t.Name)
+		case slices.ContainsFunc(t.filled, func(part uint32) bool { return !slices.Contains(old.Attached, part) }):
+			return fmt.Sprintf("a partition with rows was attached to table %s, which adds them without a record", t.Name)
 		case was.OID != is.OID:
 			return "the publication was dropped, or replaced by another"
 		case was.Xmin != is.Xmin && was.Settings == is.Settings:

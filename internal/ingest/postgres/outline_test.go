@@ -223,3 +223,18 @@ func TestTwoDatabasesUnderOneNameLeaveEachOtherAlone(t *testing.T) {
 	f.wantHistories("map[1:~a b 2:~a 3:~a 7:~x]")
 	f.wantGaps(r, 0, "")
 }
+
+func TestAnAttachedPartitionWithRowsIsAGap(t *testing.T) {
+	f := newFixture(t, shared, "create table t (id int primary key, state text) partition by range (id); create table t0 partition of t for values from (0) to (10);"+
+		"create table t1 (like t including all); create table t2 (like t including all); insert into t2 values (25, 'a'); analyze t2;"+published)
+	r := f.start()
+	f.settle()
+	f.sql("alter table t attach partition t1 for values from (10) to (20); create table t3 partition of t for values from (30) to (40)")
+	f.sql("insert into t values (1, 'a'), (35, 'a')")
+	f.wantHistories("map[1:a 35:a]")
+	f.wantGaps(r, 0, "")
+	f.sql("alter table t attach partition t2 for values from (20) to (30)")
+	f.awaitLog("the gap is closed")
+	f.wantHistories("map[1:a 25:~a 35:a]")
+	f.wantGaps(r, 1, "a partition with rows was attached")
+}

@@ -61,7 +61,7 @@ const (
 func (m Memory) Judge(action string, once *typesv1.Once, before *statev1.PastPart, adopted bool) Novelty {
 	r := m.Record
 	switch {
-	case once == nil || once.Ends:
+	case once == nil || once.Ends || once.Inserted:
 		return New
 	case slices.Contains(r.GetKeys(), once.Key):
 		return Repeated

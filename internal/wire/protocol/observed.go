@@ -16,9 +16,9 @@ func AboutRows(r *spexv1.TransitionRequest) bool {
 	return r.GetPast() != nil || r.GetOnce() != nil || len(r.GetLinks()) > 0
 }
 
-// Alone reports whether a request has a past or links, and no step.
+// Alone reports whether a request has a past, links or the end of a row, and no step.
 func Alone(r *spexv1.TransitionRequest) bool {
-	return r.GetAction() == "" && r.GetToState() == "" && !Standalone(r) && (r.GetPast() != nil || len(r.GetLinks()) > 0)
+	return r.GetAction() == "" && r.GetToState() == "" && !Standalone(r) && (r.GetPast() != nil || r.GetOnce().GetEnds() || len(r.GetLinks()) > 0)
 }
 
 // MayBegin reports whether a step begins its instance if that is unknown.

@@ -99,7 +99,7 @@ func showMigration(a *cli.App, name string, r *spexv1.MigrateInstancesResponse, 
 func (m migrationJSON) draw(w io.Writer, p cli.Painter) {
 	cli.Printf(w, "%s: moved %s to version %d; %d had it already\n", m.Name, cli.Plural(m.Moved, "instance"), m.Version, m.Current)
 	if m.Unchecked > 0 {
-		cli.Printf(w, "  %d with unchecked rules: the history is cut or too long, or its steps lack data\n", m.Unchecked)
+		cli.Printf(w, "  %d with unchecked rules: the history is cut or too long, or its steps lack data. If rows give its totals, see 'spex ingest --read-again'\n", m.Unchecked)
 	}
 	if m.Overdue > 0 {
 		cli.Printf(w, "  %d past a new deadline: shown at the instance, not reported\n", m.Overdue)

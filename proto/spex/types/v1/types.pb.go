@@ -2793,7 +2793,11 @@ type Reading struct {
 	// GetVersionResponse.recovered as the run knows it. After a later recovery the step is refused: the steps before it may be lost.
 	Recovered int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	// The event time is the one that the source gave the record, so another copy of the record may have another.
-	SourceTime    bool `protobuf:"varint,9,opt,name=source_time,json=sourceTime,proto3" json:"source_time,omitempty"`
+	SourceTime bool `protobuf:"varint,9,opt,name=source_time,json=sourceTime,proto3" json:"source_time,omitempty"`
+	// For a step with adopt: the entity has existed before the record, so Spex does not guess the state of an unknown instance. It adopts
+	// it in earlier_state and judges the step; else in to_state; and without both it skips the step. A known instance ignores these two.
+	Existed       bool   `protobuf:"varint,10,opt,name=existed,proto3" json:"existed,omitempty"`
+	EarlierState  string `protobuf:"bytes,11,opt,name=earlier_state,json=earlierState,proto3" json:"earlier_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2889,6 +2893,20 @@ func (x *Reading) GetSourceTime() bool {
 		return x.SourceTime
 	}
 	return false
+}
+
+func (x *Reading) GetExisted() bool {
+	if x != nil {
+		return x.Existed
+	}
+	return false
+}
+
+func (x *Reading) GetEarlierState() string {
+	if x != nil {
+		return x.EarlierState
+	}
+	return ""
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -3125,8 +3143,10 @@ type Once struct {
 	Key uint64 `protobuf:"fixed64,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The source knows that the row did not meet its condition just before. So the step is new even if the instance may lack keys.
 	Fresh bool `protobuf:"varint,2,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// The step is taken in any case, and the instance forgets the key.
-	Ends          bool `protobuf:"varint,3,opt,name=ends,proto3" json:"ends,omitempty"`
+	// The step is taken in any case, and the instance forgets the key. Without a step, it only forgets the key.
+	Ends bool `protobuf:"varint,3,opt,name=ends,proto3" json:"ends,omitempty"`
+	// The row is new, so the step is taken in any case: a known key was that of an earlier row.
+	Inserted      bool `protobuf:"varint,4,opt,name=inserted,proto3" json:"inserted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3178,6 +3198,13 @@ func (x *Once) GetFresh() bool {
 func (x *Once) GetEnds() bool {
 	if x != nil {
 		return x.Ends
+	}
+	return false
+}
+
+func (x *Once) GetInserted() bool {
+	if x != nil {
+		return x.Inserted
 	}
 	return false
 }
@@ -3918,7 +3945,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\x87\x02\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xc6\x02\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -3930,7 +3957,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04from\x18\a \x01(\x04R\x04from\x12\x1c\n" +
 	"\trecovered\x18\b \x01(\x03R\trecovered\x12\x1f\n" +
 	"\vsource_time\x18\t \x01(\bR\n" +
-	"sourceTime\"\xa4\x01\n" +
+	"sourceTime\x12\x18\n" +
+	"\aexisted\x18\n" +
+	" \x01(\bR\aexisted\x12#\n" +
+	"\rearlier_state\x18\v \x01(\tR\fearlierState\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
@@ -3950,11 +3980,12 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04once\x18\x04 \x01(\x06R\x04once\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"^\n" +
 	"\x04Once\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
 	"\x05fresh\x18\x02 \x01(\bR\x05fresh\x12\x12\n" +
-	"\x04ends\x18\x03 \x01(\bR\x04ends\"\xbb\x01\n" +
+	"\x04ends\x18\x03 \x01(\bR\x04ends\x12\x1a\n" +
+	"\binserted\x18\x04 \x01(\bR\binserted\"\xbb\x01\n" +
 	"\fRunViolation\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +

@@ -1,0 +1,131 @@
+package join
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/ingest/mapping"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// maxSaid bounds what a commit remembers of the facts that it has sent. Beyond it, Spex drops the repetitions.
+const maxSaid = 100_000
+
+// onceKey stands for a fact and a row. Spex keeps it.
+func onceKey(f *mapping.Fact, row string) uint64 {
+	h := fnv.New64a()
+	h.Write(append(binary.BigEndian.AppendUint32(nil, f.Name), row...))
+	return max(h.Sum64(), 1)
+}
+
+// own returns the steps of a fact that have the place of the present change of its own row.
+func (c *commit) own(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*request, error) {
+	switch {
+	case f.Kind == mapping.Opening || n.After == "":
+		return nil, nil
+	case n.Last != c.number && !m.Holds(f, t.editOf(c.record).after, c.now()):
+		return nil, nil
+	}
+	facts, err := c.became(m, t, f, n)
+	if len(facts) == 0 && err == nil && !n.Whole && f.Kind == mapping.Once && n.Last == c.number && m.Lacks(f, n.After) {
+		err = fmt.Errorf("once (%s) reads a large value that the update did not send: run ALTER TABLE %q REPLICA IDENTITY FULL", f.Place, t.Name)
+	}
+	return facts, err
+}
+
+// became returns the steps of a fact that the transaction has made true for a row, unless they were returned before.
+func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*request, error) {
+	key := onceKey(f, t.KeyOf(n.After))
+	if c.said[key] {
+		return nil, nil
+	}
+	if c.said == nil || len(c.said) >= maxSaid {
+		c.said = map[uint64]bool{}
+	}
+	if c.said[key] = true; n.Moved && f.OnDelete != "" { // the deletion of the old key has ended that row
+		n = net{After: n.After, Known: true, Inserted: true}
+	}
+	facts, why := m.Facts(f, n.After, c.now())
+	nowhere := errors.Is(why, mapping.ErrNoInstance)
+	if !nowhere {
+		if c.linked(key); why != nil || len(facts) == 0 && !f.Undoes {
+			return nil, why
+		}
+	}
+	if n.Moved && !n.Known && f.Kind == mapping.Once {
+		return nil, fmt.Errorf("once (%s) cannot tell whether the row has counted under its old key: run ALTER TABLE %q REPLICA IDENTITY FULL", f.Place, t.Name)
+	}
+	var held []*request
+	var earlier error // it was counted in its time
+	if n.Known && n.Before != "" {
+		held, earlier = m.Facts(f, n.Before, c.then())
+	}
+	if nowhere && c.past == nil && len(held) == 0 && !errors.Is(earlier, mapping.ErrNoInstance) {
+		c.found.forget(key)
+		c.await(&c.changed, key, t.Name+", "+t.Describe(n.After), why, time.Now())
+	}
+	var steps []*request
+	if f.Undoes && earlier == nil {
+		steps = c.takenBack(f, key, without(f, held, facts))
+	}
+	for _, step := range without(f, facts, held) {
+		if steps = append(steps, step); f.Kind != mapping.Once {
+			continue
+		}
+		step.Once, step.EventTime = &typesv1.Once{Key: key, Fresh: n.Known, Inserted: n.Inserted}, cmp.Or(step.EventTime, timestamppb.New(c.record.Time))
+		if step.Adopt && !c.rowless[f.Spec] { // only its own row knows the state of the instance
+			step.Reading = &typesv1.Reading{Existed: true}
+		}
+	}
+	return steps, nil
+}
+
+// without returns the requests of a fact that say something else than all of some others.
+func without(f *mapping.Fact, steps, others []*request) []*request {
+	return slices.DeleteFunc(slices.Clone(steps), func(step *request) bool {
+		return slices.ContainsFunc(others, func(o *request) bool { return mapping.Same(o, step) && (!f.Undoes || maps.Equal(o.Data, step.Data)) })
+	})
+}
+
+// takenBack returns a step with the action of on_delete or undo for each step of a row.
+func (c *commit) takenBack(f *mapping.Fact, key uint64, held []*request) (steps []*request) {
+	for _, step := range held {
+		steps = append(steps, &request{
+			Spec: step.Spec, Id: step.Id, Action: f.OnDelete, Data: step.Data, SkipUnknown: true, EventTime: timestamppb.New(c.record.Time),
+			Once: &typesv1.Once{Key: key, Ends: true},
+		})
+	}
+	return steps
+}
+
+// deleted returns the steps for a row that the transaction has deleted. Its instances forget its key, which a new row may get.
+func (c *commit) deleted(m *mapping.Mapper, t *table, f *mapping.Fact, n net) (steps []*request, err error) {
+	key := onceKey(f, t.KeyOf(t.editOf(c.record).row()))
+	if c.linked(key); f.Kind != mapping.Once || n.Before == "" {
+		return nil, nil
+	}
+	if f.OnDelete != "" {
+		if !n.Known {
+			return nil, fmt.Errorf("the step in %s needs the deleted row, which the database did not send", f.Place)
+		}
+		held, err := m.Facts(f, n.Before, c.then())
+		if err != nil && !errors.Is(err, mapping.ErrNoInstance) {
+			return nil, err
+		}
+		steps = c.takenBack(f, key, held)
+	}
+	for _, id := range m.Instances(f, n.Before, c.then()) {
+		if !slices.ContainsFunc(steps, func(step *request) bool { return step.Id == id }) {
+			steps = append(steps, &request{Spec: f.Spec, Id: id, SkipUnknown: true, Once: &typesv1.Once{Key: key, Ends: true}})
+		}
+	}
+	return steps, nil
+}
