@@ -92,7 +92,10 @@ func (c *commit) takeChild(ctx context.Context, ch *change) error {
 			return err
 		}
 	}
-	return c.add(ctx, steps)
+	if err := c.add(ctx, steps); err != nil || !edited || n.Last != c.number {
+		return err
+	}
+	return c.reached(ctx, t, n)
 }
 
 func (c *commit) copies() *copies { return c.transaction.copies }
@@ -154,7 +157,7 @@ func (c *commit) take(ctx context.Context, ch *change) error {
 	if err = cmp.Or(c.copies().Err(), err); err == nil {
 		err = c.release(ctx, begun)
 	}
-	if err != nil || !edited || n.Last != c.number || n.Known && n.Before == n.After && !n.Moved {
+	if err != nil || !edited || n.Last != c.number || ch.Kind == source.Delete || n.Known && n.Before == n.After && !n.Moved {
 		return err
 	}
 	return c.reached(ctx, t, n)

@@ -91,6 +91,9 @@ func (tx *transaction) add(r *source.Record) {
 // apply returns the key of the row in net.
 func (tx *transaction) apply(t *table, e edit) string {
 	key := t.netKey(e.row())
+	if !t.HasKey() { // nothing tells which changes are of one row
+		key = strconv.Itoa(tx.length)
+	}
 	n, seen := tx.net.Get(key)
 	if !seen {
 		n = net{Before: e.before, Known: e.known, Inserted: e.before == "" && e.moved == ""}
