@@ -261,13 +261,14 @@ func apiRules() map[string]requestRules {
 			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil,
 				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
+				"unread":     {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"source":     {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
 				"specs":      {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
 		},
 		"SetMemo": {
 			&spexv1.SetMemoRequest{Source: "s", Specs: []string{"a"}, Memo: &spexv1.Memo{Key: "k"}},
 			func(m proto.Message) error { return CheckSetMemo(m.(*spexv1.SetMemoRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}, "specs": {{"none", []string{}, invalid}},
+			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}, "specs": {{"empty", []string{""}, invalid}},
 				"memo": {{"no key", &spexv1.Memo{}, invalid}, {"large", &spexv1.Memo{Key: "k", Content: make([]byte, MaxMemoBytes+1)}, limit}}},
 		},
 		"ListMemos": {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -21,9 +22,13 @@ type Fact struct {
 	Kind FactKind
 	// Action is empty for a Link, and OnDelete unless the deletion of a row is a step.
 	Action, OnDelete string
+	// Undoes is set if OnDelete also takes the step back when the row changes what it says.
+	Undoes bool
 	// Name stands for its table and action, and stays when the step is edited. Seed also stands for the rows that it holds for, and
 	// for what it says. Spex keeps both, so a change of how they are made reads all rows again.
 	Name, Seed uint32
+	// text is what Seed is a hash of.
+	text string
 }
 
 // FactKind is the key of a mapping that makes a Fact.
@@ -52,7 +57,7 @@ func (m *Mapping) addFact(kind FactKind, s *Step, action string, n *yaml.Node) *
 		k := path[len(path)-1]
 		text += fmt.Sprint(k.Name, k.Columns, k.To, k.Targets)
 	})
-	f := &Fact{Step: s, Kind: kind, Action: action, Name: crc32.ChecksumIEEE([]byte(name)), Seed: crc32.ChecksumIEEE([]byte(text))}
+	f := &Fact{Step: s, Kind: kind, Action: action, Name: crc32.ChecksumIEEE([]byte(name)), Seed: crc32.ChecksumIEEE([]byte(text)), text: text}
 	m.Facts = append(m.Facts, f)
 	return f
 }
@@ -92,6 +97,7 @@ func (p parser) once(m *Mapping, s *Step, step, _ *yaml.Node) error {
 	f := m.addFact(Once, s, action, step)
 	switch d := s.onDelete; {
 	case d == nil || d.Skip:
+		f.OnDelete, f.Undoes = s.undo, s.undo != ""
 	case d.Action == "" || d.State != "":
 		return p.fail(&yaml.Node{Line: s.onDeleteAt.Line}, "on_delete of a step with once is skip, or has only an action", "for example, {action: void}")
 	default:
@@ -171,10 +177,37 @@ func (p parser) checkFacts(m *Mapping) error {
 	return nil
 }
 
-// seeds returns the Name and the Seed of each fact.
+// seeds returns the Name and the Seed of each fact, and then one for each step that adopts the rows of its table: that may have been
+// read only for keys so far.
 func (m *Mapping) seeds() (seeds []uint32) {
 	for _, f := range m.Facts {
 		seeds = append(seeds, f.Name, f.Seed)
+	}
+	for _, s := range m.Steps {
+		if s.tied && s.state != nil {
+			seeds = append(seeds, crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %q", s.Spec, s.Table)))
+		}
+	}
+	return seeds
+}
+
+// columnName finds what may be a column in the text of a fact: a field of an expression, or one in the lists of a key.
+var columnName = regexp.MustCompile(`[.\[ ]\w+`)
+
+// formerSeeds is source.Options.FormerSeeds. Where it misreads the text, the fact counts as edited.
+func (m *Mapping) formerSeeds(former map[[2]string]string) (seeds []uint32) {
+	for _, f := range m.Facts {
+		tables := []string{f.Table}
+		f.EachPath(func(path []*Key) { tables = append(tables, path[len(path)-1].To) })
+		text := columnName.ReplaceAllStringFunc(f.text, func(found string) string {
+			for _, table := range tables {
+				if old, ok := former[[2]string{table, found[1:]}]; ok {
+					return found[:1] + old
+				}
+			}
+			return found
+		})
+		seeds = append(seeds, f.Name, crc32.ChecksumIEEE([]byte(text)))
 	}
 	return seeds
 }
@@ -222,6 +255,17 @@ func (p *Mapper) Facts(f *Fact, row jsonrecords.Value, find Lookup) (facts []*sp
 		return nil, lacks
 	}
 	return facts, p.err
+}
+
+// Instances returns those to which a row leads, whether it meets the condition of the fact or not.
+func (p *Mapper) Instances(f *Fact, row jsonrecords.Value, find Lookup) (ids []string) {
+	p.record, p.err = expr.Record{JSON: `{"after":` + row + "}"}, nil
+	p.eachJoined(f.Step, find, func() {
+		if id, err := p.nameOf(f.id); err == nil && spec.CheckIdentifier("", id) == nil && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	})
+	return ids
 }
 
 // Holds reports whether a row meets the condition of a fact.

@@ -108,6 +108,28 @@ func TestAReleasedMappingKeepsTheTextNull(t *testing.T) {
 	}
 }
 
+func TestFormerSeedsUndoOnlyARename(t *testing.T) {
+	const before = shopSource + shopKeys + `steps:
+  - {spec: order, table: refunds, once: true, id: e.after.payment.order_id, action: '"refund"', data: {amount: e.after.amount}}
+`
+	want := parsed(t, before).seeds()
+	for _, c := range []struct {
+		old, edit, table, was, is string
+		same                      bool
+	}{
+		{".amount", ".cents", "refunds", "amount", "cents", true},
+		{".order_id", ".sale_id", "payments", "order_id", "sale_id", true},
+		{"payment_id", "charge_id", "refunds", "payment_id", "charge_id", true},
+		{".amount", ".cents / 100.0", "refunds", "amount", "cents", false},
+		{".amount", ".cents", "parcels", "amount", "cents", false},
+	} {
+		got := parsed(t, strings.Replace(before, c.old, c.edit, 1)).formerSeeds(map[[2]string]string{{c.table, c.is}: c.was})
+		if slices.Equal(got, want) != c.same {
+			t.Errorf("%+v: the former seeds are %d, and those of the mapping before %d", c, got, want)
+		}
+	}
+}
+
 // Spex keeps the seeds, and the keys of rows that are made of them.
 func TestSeedsStay(t *testing.T) {
 	const step = "steps: [{spec: order, table: refunds, once: e.after.done, id: e.after.payment.order_no, action: '\"a\"'}]"
@@ -117,5 +139,31 @@ func TestSeedsStay(t *testing.T) {
 	}
 	if renamed := parsed(t, shopSource+strings.Replace(shopKeys, "payment_id", "charge_id", 1)+step).seeds(); renamed[0] != seeds[0] || renamed[1] == seeds[1] {
 		t.Errorf("with a renamed column they are %d: only the seed must change", renamed)
+	}
+}
+
+func TestATableThatGetsInstancesIsReadAgain(t *testing.T) {
+	const steps = "steps:\n- {spec: order, table: refunds, id: e.after.payment.order_no, action: e.op}\n"
+	before := parsed(t, shopSource+shopKeys+steps).seeds()
+	if after := parsed(t, shopSource+shopKeys+steps+"- {spec: payment, table: payments, id: e.after.id, state: e.after.status}").seeds(); slices.Equal(before, after) {
+		t.Errorf("the seeds stay %d", after)
+	}
+}
+
+func TestAnUpdateSaysThatItsRowHasExisted(t *testing.T) {
+	const old = `{"id":1,"status":"cancelled","kind":"draft"}`
+	for _, c := range []struct{ when, op, before, want string }{
+		{"true", "u", old, "true cancelled"},
+		{`e.source.table == "orders"`, "u", "null", "true "},
+		{"true", "c", "null", "false "},
+		{`e.after.kind == "shop"`, "u", old, "false "}, // it has just become an instance
+		{`e.after.kind == "shop"`, "u", "null", "false "},
+		{`e.after.kind != "test"`, "u", old, "true cancelled"},
+	} {
+		p := parsed(t, shopSource+"steps: [{spec: order, id: e.after.id, state: e.after.status, when: '"+c.when+"'}]").NewMapper()
+		steps, err := p.Map(&source.Record{JSON: `{"op":"` + c.op + `","before":` + c.before + `,"after":{"id":1,"status":"active","kind":"shop"},"source":{"table":"orders"}}`})
+		if err != nil || fmt.Sprint(steps[0].Reading.GetExisted(), " ", steps[0].Reading.GetEarlierState()) != c.want {
+			t.Errorf("%+v: %v, %v", c, steps, err)
+		}
 	}
 }

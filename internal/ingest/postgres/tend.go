@@ -12,6 +12,9 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
+// anyCommit is past all commits.
+const anyCommit = 1<<64 - 1
+
 // lookout is the state of a session's looks at the outline.
 type lookout struct {
 	mu sync.Mutex // guards seen, and is held during a look
@@ -19,16 +22,16 @@ type lookout struct {
 	seen pglogrepl.LSN
 }
 
-// tend keeps the memo of a session up to date. It ends with an error.
-func (s *session) tend(ctx context.Context) error {
+// tendMemo keeps the memo of a session up to date. It ends with an error.
+func (s *session) tendMemo(ctx context.Context) error {
 	for {
-		if err := signal.Sleep(ctx, 5*s.poll); err != nil {
+		if err := signal.Sleep(ctx, s.tend); err != nil {
 			return err
 		}
 		if s.keeper == nil && s.remembers() {
 			return errors.New("starting anew, since Spex can remember the database now")
 		}
-		if err := s.lookOut(ctx, 1<<64-1); err != nil {
+		if err := s.lookOut(ctx, anyCommit); err != nil {
 			if h, ok := errors.AsType[hidden](err); ok {
 				s.awaitSlot(ctx, h.before)
 			}
@@ -46,9 +49,9 @@ type hidden struct {
 	before pglogrepl.LSN
 }
 
-// awaitSlot gives the changes before an LSN the time to be judged. The decoder stops by itself where that would go wrong.
+// awaitSlot gives the changes before an LSN some time to be judged. The decoder stops by itself where that would go wrong.
 func (s *session) awaitSlot(ctx context.Context, lsn pglogrepl.LSN) {
-	for {
+	for began := time.Now(); time.Since(began) < s.recheck; {
 		slots, err := s.slots(ctx, s.db)
 		if err != nil || len(slots) == 0 || slots[0].Name != s.Slot || pglogrepl.LSN(slots[0].Confirmed) >= lsn || signal.Sleep(ctx, s.poll) != nil {
 			return
