@@ -167,3 +167,15 @@ func TestAnUpdateSaysThatItsRowHasExisted(t *testing.T) {
 		}
 	}
 }
+
+func TestOnceNeedsTheValuesThatItNames(t *testing.T) {
+	var values []string
+	for _, n := range parsed(t, shopSource+`steps: [{spec: order, table: refunds, once: 'e.after.status in ["paid", "sent"] && e.after.n > 0', id: e.after.id, action: '"a"'}]`).needs() {
+		if n.Value != "" {
+			values = append(values, n.Column+"="+n.Value)
+		}
+	}
+	if !slices.Equal(values, []string{"status=paid", "status=sent"}) {
+		t.Error(values)
+	}
+}

@@ -1,8 +1,10 @@
 package mapping
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
@@ -67,10 +69,30 @@ func (m *Mapping) joinNeeds() (needs []source.Need) {
 			needs = append(needs, source.Need{Table: t.Name, Column: column, Old: old, Place: t.places[i].String()})
 		}
 	}
+	for _, f := range m.Facts {
+		needs = append(needs, f.valueNeeds()...)
+	}
 	for _, s := range m.Steps {
 		for _, h := range s.Hops {
 			for _, column := range h.Columns {
 				needs = append(needs, source.Need{Table: s.Table, Column: column, Place: h.place.String()})
+			}
+		}
+	}
+	return needs
+}
+
+// valueNeeds returns the texts that the condition of a fact compares its columns with. If an enum loses one, the totals would
+// lose their rows.
+func (f *Fact) valueNeeds() (needs []source.Need) {
+	for _, r := range f.reads {
+		column, err := expr.Compile(fmt.Sprintf("e.after[%q]", r.column), expr.Text)
+		if err != nil || f.when == nil || f.Kind == Link || r.table != f.Table {
+			continue
+		}
+		for _, c := range f.when.ComparisonsWith(column) {
+			if n := (source.Need{Table: f.Table, Column: r.column, Value: c.Text, Place: f.when.place.String()}); !slices.Contains(needs, n) {
+				needs = append(needs, n)
 			}
 		}
 	}

@@ -110,6 +110,8 @@ type attribute struct {
 	// Generated is s (stored), v (virtual) or empty.
 	Generated string
 	Dropped   bool
+	// Labels has the values of an enum.
+	Labels []string
 }
 
 // attribute returns the column with a name.
@@ -142,7 +144,8 @@ select c.oid::int8, n.nspname as schema, c.relname as name, c.relkind as kind, c
     and d.oid = any (c.oid || array(select relid::oid from pg_partition_ancestors(c.oid))) and (b.puballtables
       or exists (select from pg_publication_rel where prpubid = b.oid and prrelid = d.oid)
       or exists (select from pg_publication_namespace where pnpubid = b.oid and pnnspid = d.relnamespace))) as member,
-  array(select json_build_object('name', attname, 'generated', attgenerated, 'dropped', attisdropped) from pg_attribute a
+  array(select json_build_object('name', attname, 'generated', attgenerated, 'dropped', attisdropped,
+      'labels', array(select enumlabel from pg_enum where enumtypid = atttypid order by enumsortorder)) from pg_attribute a
     where attrelid = c.oid and attnum > 0 and (not attisdropped or age(a.xmin) <=
       (select max(age(catalog_xmin)) from pg_replication_slots where database = current_database())) order by attnum) as attributes,
   array(with recursive tree(oid) as (select c.oid union select inhrelid from pg_inherits join tree on inhparent = tree.oid)

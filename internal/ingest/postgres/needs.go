@@ -45,6 +45,10 @@ func (f *findings) checkNeeds(needs []source.Need, tables []*table) {
 		}
 		for _, t := range having {
 			t.meets = append(t.meets, n)
+			if a, _ := t.attribute(n.Column); n.Value != "" && len(a.Labels) > 0 && !slices.Contains(a.Labels, n.Value) {
+				f.add("", "%s compares the column %s of %s with %q, and its enum has only %s. Correct the mapping, and start again.",
+					n.Place, n.Column, t, n.Value, wording.List(a.Labels, "and"))
+			}
 			if t.Kind == "p" && n.Old && !n.Optional && !slices.Contains(t.Primary, n.Column) {
 				f.warn("the mapping needs the old rows of %s: give each new partition REPLICA IDENTITY FULL before its first row, since it does not inherit that", t)
 			}

@@ -198,3 +198,15 @@ func TestTablesThatInheritAreNamed(t *testing.T) {
 	})
 	f.wantText(f.logged(), "public.b")
 }
+
+func TestAValueThatTheMappingNamesIsNotRenamedInSilence(t *testing.T) {
+	f := newFixture(t, shared, "create type e as enum ('a', 'paid'); create table t (id int primary key, state e); insert into t values (1, 'a');"+published)
+	f.needs = []source.Need{{Table: "t", Column: "state", Value: "paid", Place: "m.yaml:7"}}
+	r := f.start()
+	f.settle()
+	f.sql("alter type e rename value 'paid' to 'PAID'; update t set state = 'PAID'")
+	f.awaitWaiting(r, `m.yaml:7 compares the column state of public.t with "paid", and its enum has only "a" and "PAID"`)
+	if len(f.taken()) != 1 {
+		t.Errorf("it has handed over %v", f.taken())
+	}
+}

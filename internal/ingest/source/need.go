@@ -8,6 +8,8 @@ type Need struct {
 	Old bool
 	// Optional is set if the mapping provides for the lack of the value.
 	Optional bool
+	// Value, unless it is "", is a text that the column is compared with. An enum must have it.
+	Value string
 	// Place is the line of the mapping, as file:line.
 	Place string
 }
