@@ -53,7 +53,7 @@ func withHint(text string, of protoreflect.MessageDescriptor) string {
 		return text
 	}
 	if slices.Contains(near, `"to_state"`) { // the state of a response is never the one that a step came from
-		near = slices.DeleteFunc(near, func(name string) bool { return name == `"from_state"` })
+		near = slices.DeleteFunc(near, func(name string) bool { return name == `"from_state"` || name == `"earlier_state"` })
 	}
 	slices.Sort(near)
 	return text + ": did you mean " + strings.Join(slices.Compact(near), " or ") + "?"

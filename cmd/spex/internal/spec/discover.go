@@ -70,6 +70,7 @@ printed as by 'spex spec get -o json'.
 func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flags, o mine.LogOptions) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(logfile.GCPercent))
 	if o.Rules {
+		o.Now = a.Now()
 		debug.SetGCPercent(2 * logfile.GCPercent)
 	}
 	log, err := f.Open(a, path)
@@ -77,7 +78,7 @@ func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flag
 		return err
 	}
 	defer log.Close()
-	o.Now, o.Progress = a.Now(), &mine.Progress{}
+	o.Progress = &mine.Progress{}
 	o.Reading = logcheck.Options{ActivityNamed: c.Flags().Changed("activity"), OldStateNamed: c.Flags().Changed("from-state")}
 	var read atomic.Bool
 	o.Read = func() {
