@@ -16,7 +16,7 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 )
 
-// None, as the value of an option, says that a table has no such thing.
+// None is the value of an option for a table that has no such thing.
 const None = "none"
 
 // Options overrule guesses. The keys of the maps are tables, with or without their schemas; "" is the table of the workflow.
