@@ -93,8 +93,8 @@ func (x *Expr) prepare(root ast.Expr, want Result) {
 		x.test = testOf(root)
 	} else if text, ok := literalOf(root).(types.String); ok {
 		x.constant = new(string(text))
-	} else {
-		x.field = fieldOf(root)
+	} else if x.field = fieldOf(root); x.field == nil {
+		x.pieces = piecesOf(root)
 	}
 }
 

@@ -49,9 +49,10 @@ type Expr struct {
 	// needs has the fields that it reads without asking for them with has.
 	needs []*field
 	paths [][]string
-	// At most one of field, constant and test is set, if the interpreter can be spared.
+	// At most one of field, constant, pieces and test is set, if the interpreter can be spared.
 	field    *field
 	constant *string
+	pieces   []piece
 	test     test
 }
 
@@ -171,6 +172,10 @@ func (x *Expr) Value(r *Record) (text string, isNumber bool, err error) {
 		v := r.JSON.Get(x.field.path)
 		text, err = x.field.text(v)
 		return text, v.Kind() == jsonrecords.Number, err
+	case x.pieces != nil:
+		if text, ok := join(x.pieces, r.JSON); ok {
+			return text, false, nil
+		}
 	}
 	v, err := x.interpret(r)
 	if err != nil {

@@ -138,3 +138,24 @@ func TestDirectAnswersAreThoseOfTheInterpreter(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinedTextsAreThoseOfTheInterpreter(t *testing.T) {
+	values := []string{`"x"`, `""`, `"\u00e9\n"`, "7", "-0", "7.0", "1e3", "18446744073709551615", "null", "true", "[1]"}
+	for _, source := range []string{`"o-" + string(e.a)`, `string(e.a) + "/" + e.b`, `e.a + e.b`, `string(e.b)`, `"o" + e.c`} {
+		direct, err := Compile(source, Text)
+		if err != nil || direct.pieces == nil {
+			t.Fatalf("%s is not joined: %v", source, err)
+		}
+		interpreted := *direct
+		interpreted.pieces = nil
+		for _, a := range values {
+			for _, b := range values {
+				record := jsonrecords.Value(`{"a":` + a + `,"b":` + b + "}")
+				got, want := fmt.Sprintln(direct.Value(&Record{JSON: record})), fmt.Sprintln(interpreted.Value(&Record{JSON: record}))
+				if got != want {
+					t.Errorf("%s of %s: %s, want %s", source, record, got, want)
+				}
+			}
+		}
+	}
+}

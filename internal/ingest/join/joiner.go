@@ -146,6 +146,7 @@ func (j *Joiner) Truncate(name string) {
 // Commit implements source.Joiner.
 func (j *Joiner) Commit(ctx context.Context, at source.Position) error {
 	defer j.open.end()
+	j.copies.Flush()
 	c := commit{Joiner: j, transaction: j.open, positions: positions{j.mapping.SourceOf(at.Stream), at}}
 	return c.run(ctx)
 }

@@ -103,10 +103,13 @@ func (tx *transaction) apply(t *table, e edit) string {
 	}
 	n.After, n.Whole, n.Last = e.after, e.whole, tx.length
 	if t.Kept {
-		if tx.pin(); t.HasKey() {
-			t.Set(t.KeyOf(e.row()), e.after)
-		} else {
+		switch tx.pin(); {
+		case !t.HasKey():
 			t.count(e, 1)
+		case e.before == "":
+			t.Load(e.after)
+		default:
+			t.Set(t.KeyOf(e.row()), e.after)
 		}
 	}
 	tx.net.Set(key, n, len(n.Before)+len(n.After))

@@ -147,7 +147,9 @@ func (s *Scratch) DeleteAll(prefix string) {
 
 // Flush makes all writes visible.
 func (s *Scratch) Flush() {
-	if !s.batch.Empty() && s.Err() == nil {
+	if s.batch.Empty() {
+		return
+	} else if s.Err() == nil {
 		s.Fail(s.batch.Commit(pebble.NoSync))
 	}
 	s.batch.Reset()

@@ -119,17 +119,18 @@ func (t *Table) Load(row Row) {
 	}
 }
 
-// Set replaces the row with a key, and returns the earlier one. It is for a table with a key.
-func (t *Table) Set(key string, row Row) (old Row) {
-	if old = t.get(t.scratch.Now(), key); old != row {
+// Set replaces the row with a key. It is for a table with a key.
+func (t *Table) Set(key string, row Row) {
+	t.scratch.Flush()
+	if old := t.get(t.scratch.Now(), key); old != row {
 		t.write(key, old, row)
 		t.scratch.Flush()
 	}
-	return old
 }
 
 // Count changes how often a table without a key has a row. The number may be below zero for a while.
 func (t *Table) Count(row Row, by int) {
+	t.scratch.Flush()
 	text, _ := t.scratch.Now().Get(t.space + string(row))
 	n, _ := strconv.Atoi(text) // it is 0 without the row
 	switch {
