@@ -3,9 +3,13 @@ package ltsfile
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
+
+// guardOrEffect finds the labels that UML reads as "event [guard] / effect".
+var guardOrEffect = regexp.MustCompile(`\S\s*\[.+\]|^\[.+\]$|\s/|/\s`)
 
 // tally counts the lines to which a note applies, and keeps the first one with its node.
 type tally struct {
@@ -63,6 +67,8 @@ func (f *flattener) notes() []Note {
 	note(described, fmt.Sprintf("the state is called %q, not by its description", f.shown(described.node)), `to name it, write state "NAME" as ID`)
 	note(begins, "the label at the beginning is not an action", "if it is reported as a step, draw a state before it")
 	note(branches, "the label is not checked as a condition, and is the action only if no arrow before it has one", "a rule can check a condition")
+	note(f.guarded, "the whole label is the action's name: a part in brackets is not checked as a condition, and one after a slash is no effect",
+		"leave only the action in the label; a rule can check a condition")
 	note(f.ending, fmt.Sprintf("the label on the way to the end is an action, which leads to a state %q", f.shown(f.ending.node)), "remove the label if it is not a step")
 	note(f.unlabelled, fmt.Sprintf("the arrow has no label, so its action is called like its target, %q", f.shown(f.unlabelled.node)), "to name it, write FROM --> TO : ACTION")
 	for group, t := range leaving {

@@ -49,6 +49,8 @@ type flattener struct {
 	states []lts.State
 	// unlabelled counts the arrows whose action is the name of their target, and ending those whose action leads to an end.
 	unlabelled, ending tally
+	// guarded counts the actions that seem to have a condition or an effect.
+	guarded tally
 }
 
 // flatten fills a draft with the system that the chart stands for. The chart is used up.
@@ -242,6 +244,9 @@ func (f *flattener) addTransitions(a arrow) error {
 		switch {
 		case w.label != noLabel:
 			action = f.texts.labels[w.label]
+			if guardOrEffect.MatchString(action) {
+				f.guarded.add(a.line, w.to)
+			}
 			if f.nodes[w.to].kind == endNode {
 				f.ending.add(a.line, w.to)
 			}

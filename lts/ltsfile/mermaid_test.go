@@ -130,6 +130,9 @@ func TestNotesOnDiagrams(t *testing.T) {
 			`10: the label on the way to the end is an action, which leads to a state "[*]"`,
 			`10: the arrow leaves "g" from any of its states (d, e)`,
 		},
+		"[*] --> a|a --> b : read/write|b --> c : refund [amount <= paid]|c --> a : close / send mail": {
+			`4: the whole label is the action's name: a part in brackets is not checked as a condition, and one after a slash is no effect; likewise in 1 more line`,
+		},
 		"[*] --> a|a --> b|b --> c|c --> a": {`3: the arrow has no label, so its action is called like its target, "b"; likewise in 2 more lines`},
 	} {
 		var got []string
