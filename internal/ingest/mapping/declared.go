@@ -13,6 +13,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// NoState is the state that a mapping may give for null. A specification lacks it if null is a fault, so that is no misspelling.
+const NoState = "none"
+
 // declared has the names in a specification.
 type declared struct {
 	*typesv1.Specification
@@ -93,6 +96,9 @@ func (d *declared) unknownNames(s *Step) (misfits []string) {
 		// The action of a beginning need not be one of the specification, and neither need a name that a condition leaves out.
 		mayBegin := x == s.action && s.begins != nil
 		for _, name := range x.Results() {
+			if x != s.action && name == NoState && strings.Contains(x.String(), "== null") {
+				continue
+			}
 			misfits = append(misfits, d.unknown(x.place.String()+": "+x.key, x.key, name, mayBegin)...)
 		}
 		for _, condition := range []*expression{s.when, s.begins} {

@@ -61,3 +61,20 @@ func TestNoHintLeadsFromTheOldRowToTheNew(t *testing.T) {
 		}
 	}
 }
+
+func TestATableWithoutRowsIsNoUnusedCondition(t *testing.T) {
+	m, err := Parse("m.yaml", []byte(`name: m
+source: {postgres: {tables: [jobs, runs]}}
+steps:
+  - {spec: job, table: jobs, id: e.after.id, state: e.after.status}
+  - {spec: job, table: runs, id: e.after.job, action: '"run"', once: true}
+  - {spec: job, table: runs, id: e.after.job, action: '"fail"', once: e.after.failed}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := m.NewMapper()
+	_, err = p.Map(&source.Record{JSON: `{"op":"c","source":{"table":"jobs"},"after":{"id":1,"status":"a"}}`})
+	if notes := p.Unused(); err != nil || !slices.Equal(notes, []string{"m.yaml:6: no record has matched e.after.failed"}) {
+		t.Errorf("%v, %q", err, notes)
+	}
+}

@@ -75,7 +75,7 @@ func (p *Mapper) Unused() (notes []string) {
 		return nil
 	}
 	for i, s := range p.m.Steps {
-		if !p.matched[i] && s.when != nil {
+		if !p.matched[i] && s.when != nil && s.when.String() != "true" { // that only waits for a row
 			note := fmt.Sprintf("%s: no record has matched %s", s.when.place, s.when)
 			if hint := p.Hint(p.lacks[i]); hint != "" {
 				note += fmt.Sprintf(": %v (%s)", p.lacks[i], hint)
