@@ -17,7 +17,7 @@ import (
 // order late, a soft delete, a status in a lookup table, a link table, and a history.
 const shopSQL = `
 create type payment_status as enum ('created', 'settled', 'declined');
-create table "order" (id bigserial primary key, state text not null default 'cart', goods numeric not null default 0, "shippingCost" numeric, total_items int);
+create table "order" (id bigserial primary key, state text not null default 'cart', goods numeric not null default 0, "shippingCost" numeric, total_items int, net_amount numeric);
 create table order_lines (id bigserial primary key, order_id bigint not null references "order", quantity int not null, unit_price numeric not null, deleted_at timestamp);
 create table payments (id uuid primary key default gen_random_uuid(), "orderId" bigint references "order", status payment_status not null, amount numeric not null);
 create table refunds (id serial primary key, payment_id uuid not null, amount numeric not null, created_at timestamptz not null default now());
@@ -25,6 +25,10 @@ create table parcel_states (id int primary key, name text not null);
 create table parcels (id serial primary key, state_id int not null references parcel_states);
 create table order_parcels (order_id bigint references "order", parcel_id int references parcels);
 create table order_history (id bigserial primary key, order_id bigint references "order", from_state text, to_state text);
+create table extras (order_id bigint references "order", qty int not null);
+create table order_fees (id serial primary key, order_id bigint references "order", amount numeric not null);
+create table ledger (id serial primary key, debit numeric);
+create table order_ledger (order_id bigint references "order", entry int references ledger, author text);
 create table users (id serial primary key, status text, last_order_id bigint references "order");
 insert into parcel_states values (1, 'packed'), (2, 'shipped');
 create procedure move(o bigint, s text) language sql as $$
@@ -35,7 +39,7 @@ declare o bigint; p uuid; c int; due numeric;
 begin
   for i in 1..n loop
     insert into "order" default values returning id into o; commit;
-    insert into order_lines (order_id, quantity, unit_price) values (o, 1, 19.90 + o), (o, 1, 5); commit;
+    insert into order_lines (order_id, quantity, unit_price) values (o, 1, 19.90 + o), (o, 1, 5); insert into extras values (o, 1); commit;
     update order_lines set quantity = 3 where order_id = o and unit_price > 5;
     update order_lines set deleted_at = now() where order_id = o and unit_price = 5 and o % 2 = 0;
     update "order" set goods = (select sum(quantity * unit_price) from order_lines where order_id = o and deleted_at is null) where id = o; commit;
@@ -96,7 +100,11 @@ func TestAttach(t *testing.T) {
 	watch.end(syscall.SIGINT)
 	d.sql(`delete from "order" where id = 0`)
 	overRefunded := "payment-" + d.sql(`select id from payments where "orderId" = 13`)[0][0]
-	expectParts(t, watch.output(), "goods+shippingCost", "payment-covered: ", "order_history", "left out: users", "Rows that break a proposed rule\n  "+overRefunded, "1 row could not be mapped")
+	expectParts(t, watch.output(), "goods+shippingCost", "payment-covered: ", "order_history", "left out: users", "Rows that break a proposed rule\n  "+overRefunded, "1 row could not be mapped",
+		"goods+shippingCost is at least the sum of order_lines", "is checked, and not net_amount", "order_ledger leads to ledger", "The deletion of a row of order or ", "No row of order_fees was seen")
+	if strings.Contains(watch.output(), "order-fee") || strings.Contains(watch.output(), "order_fee-") {
+		t.Errorf("an empty table has a rule:\n%s", watch.output())
+	}
 	if slots := d.sql("select 1 from pg_replication_slots where not temporary"); len(slots) > 0 {
 		t.Error("a slot is left")
 	}
@@ -111,7 +119,9 @@ func TestAttach(t *testing.T) {
 	ingest := d.shell(next[2])
 	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })
 	d.sql("call shop(100, true)")
-	want := []string{overRefunded}
+	d.sql("insert into order_fees (order_id, amount) values (5, 1); update order_fees set amount = 2")
+	d.sql("delete from order_lines where order_id = 41")   // cancelled
+	want := []string{overRefunded, "order-37", "order-47"} // these get the rows of others
 	for _, fault := range []string{
 		`update "order" set state = 'shipped' where id = 11 returning 'order-' || id`,
 		`update "order" set goods = 1 where id = 12 returning 'order-' || id`,
@@ -121,6 +131,12 @@ func TestAttach(t *testing.T) {
 		`update payments set amount = 1 where "orderId" = 21 returning 'payment-' || id`,
 		`insert into "order" (id, goods) values (-1, 9); call move(-1, 'checkout'); call move(-1, 'paid'); select 'order--1'`,
 		`update parcels set state_id = 1 where id = 1 returning 'parcel-1'`,
+		`update "order" set state = 'shipped', goods = 1 where id = 32 returning 'order-32'`,
+		`update order_lines set order_id = 37 where order_id = 35 returning 'order-35'`,
+		`update extras set order_id = 47 where order_id = 45 returning 'order-45'`,
+		`update extras set order_id = null where order_id = 48 returning 'order-48'`,
+		`delete from extras where order_id = 49 returning 'order-49'`,
+		`insert into "order" (id, goods) values (-2, 9); insert into order_lines (order_id, quantity, unit_price) values (-2, 2, 9); call move(-2, 'checkout'); select 'order--2'`,
 		`delete from payments where "orderId" = 25 returning 'order-25'`,
 		`insert into parcels values (9999, 1); insert into order_parcels values (31, 9999); update parcels set state_id = 2 where id = 9999 returning 'order-31'`,
 	} {
@@ -172,6 +188,25 @@ alter table refunds add foreign key (shop, no) references invoices not valid`)
 		"The existing rows of refunds are in no totals: it is large, and has no index on shop, no", "\nNo row of the sample breaks")
 }
 
+// A table that gives no rule does not read as checked, and its files raise no warning.
+func TestAttachWithoutRules(t *testing.T) {
+	t.Parallel()
+	d := startDatabase(t)
+	d.sql(`create table jobs (id int primary key, status text); insert into jobs values (1, 'done'), (2, 'new')`)
+	var j *shellJob
+	for _, line := range []string{"spex attach jobs --out out", `psql "$DATABASE_URL" -f out/prepare.sql`, "spex attach jobs --out out --for 1ms"} {
+		j = d.shell(line)
+		<-j.done
+	}
+	expectParts(t, j.output(), "\nNo rule was proposed")
+	<-d.shell("spex spec apply out/specs/*.yaml").done
+	ingest := d.shell("spex ingest out/mapping.yaml")
+	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })
+	if strings.Contains(ingest.output(), "has no state") {
+		t.Error(ingest.output())
+	}
+}
+
 // The expressions of the mapping work on the rows of other styles, too.
 func TestAttachOddTables(t *testing.T) {
 	t.Parallel()
@@ -220,7 +255,7 @@ end $$; call book(1, 5)`)
 	d.sql(`call "Shop".book(20, 20)`)
 	want := d.sql(`insert into "Shop".refunds (deposit_id, amount) values (2, 9000); select 'booking-' || id from "Shop"."Booking" where code = 'b2'`)[0]
 	d.awaitSlot()
-	if _, flagged := d.histories(); !slices.Equal(slices.Collect(maps.Keys(flagged)), want) || strings.Contains(ingest.output(), "bad record") {
+	if _, flagged := d.histories(); !slices.Equal(slices.Collect(maps.Keys(flagged)), want) || regexp.MustCompile("bad record|has no state").MatchString(ingest.output()) {
 		t.Errorf("flagged %v, want %v\n%s\n%s", flagged, want, run("spex deviations"), ingest.output())
 	}
 }

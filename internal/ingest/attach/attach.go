@@ -38,6 +38,8 @@ type Watch struct {
 	specs map[string]*watched
 	// Partial is that of the sample of the existing rows.
 	Partial map[*schema.Table]string
+	// filled has the tables of which a row was seen.
+	filled map[*schema.Table]bool
 }
 
 type watched struct {
@@ -51,7 +53,7 @@ type watched struct {
 
 // NewWatch takes a plan and its mapping.
 func NewWatch(plan *guess.Plan, m *mapping.Mapping) *Watch {
-	w := &Watch{plan: plan, specs: map[string]*watched{}}
+	w := &Watch{plan: plan, specs: map[string]*watched{}, filled: map[*schema.Table]bool{}}
 	for _, n := range plan.Nodes {
 		if n.HasInstances() {
 			w.specs[n.Name] = &watched{Node: n, discovery: ingest.NewDiscoveries(m, []string{n.Name}, true)[0], stays: plan.Stays(n)}
@@ -63,6 +65,9 @@ func NewWatch(plan *guess.Plan, m *mapping.Mapping) *Watch {
 // Taken is that of schema.Sampling.
 func (w *Watch) Taken(sample schema.Sample) {
 	w.Partial = sample.Partial
+	for t, rows := range sample.Rows {
+		w.filled[t] = w.filled[t] || len(rows) > 0
+	}
 	for _, s := range w.specs {
 		s.rows, s.unknown = len(sample.Rows[s.Table]), nil
 		for _, stay := range s.stays {
@@ -79,6 +84,12 @@ func (w *Watch) Look(at source.Place, step *spexv1.TransitionRequest) error {
 	if s == nil {
 		return nil
 	}
+	w.filled[s.Table] = true
+	for _, stay := range s.stays {
+		if stay.Action == step.Action {
+			w.filled[stay.Of.Table] = true
+		}
+	}
 	if step.Action != "" && step.Once == nil { // no action of the mapping changes a state
 		step.Once = &typesv1.Once{}
 	}
@@ -90,6 +101,9 @@ func (w *Watch) Look(at source.Place, step *spexv1.TransitionRequest) error {
 	}
 	return ingest.Discoveries{s.discovery}.Look(at, step)
 }
+
+// IsEmpty reports whether the rows of a node are steps, and none was seen. Nothing is known of such a table, so it gives no rule.
+func (w *Watch) IsEmpty(n *guess.Node) bool { return n.Role != guess.Passage && !w.filled[n.Table] }
 
 // A Spec is the specification of a table.
 type Spec struct {
@@ -148,12 +162,15 @@ func (w *Watch) spec(ctx context.Context, s *watched, seen map[*guess.Node]guess
 	out.SeenOnce = d.SeenOnce()
 	d.Advice.Doubts = func(r mine.Rule) bool { return isDoubtful(r, lasted) }
 	d.Advice.Drops = func(r mine.Rule) bool { // how often an amount changes says nothing
-		return strings.Contains(r.Require, guess.EditAmount) || slices.ContainsFunc(d.Advice.Ignored, func(action string) bool {
+		// The sum of the added lines is that of the present ones only until one is changed.
+		return slices.ContainsFunc(s.stays, func(stay guess.Stay) bool {
+			return (stay.IsEdit() || w.IsEmpty(stay.Of)) && strings.Contains(r.Require, stay.Action)
+		}) || slices.ContainsFunc(d.Advice.Ignored, func(action string) bool {
 			return slices.Contains(r.Expect, action) || strings.Contains(r.Require, "count."+action)
 		})
 	}
 	for _, stay := range s.stays {
-		if !stay.IsEvent() {
+		if !stay.IsEvent() || w.IsEmpty(stay.Of) {
 			d.Advice.Ignored = append(d.Advice.Ignored, stay.Action)
 		}
 	}
@@ -164,19 +181,32 @@ func (w *Watch) spec(ctx context.Context, s *watched, seen map[*guess.Node]guess
 		}
 		seen[s.Node] = own
 		s.AddStates(own.States)
-		for _, r := range w.plan.Rules(s.Node, def.Actions()) {
-			d.Advice.Hints = append(d.Advice.Hints, mine.Hint{Rule: r.Rule, Numbers: []string{"amount"}, Needs: r.Needs, OneIn: r.OneIn})
+		hint := func(r guess.Rule) {
+			if !w.IsEmpty(r.Of) {
+				d.Advice.Hints = append(d.Advice.Hints, mine.Hint{Rule: r.Rule, Numbers: []string{"amount"}, Needs: r.Needs, OneIn: r.OneIn})
+			}
 		}
+		for _, r := range w.plan.Rules(s.Node, def.Actions()) {
+			hint(r)
+		}
+		fixed := slices.DeleteFunc(slices.Clone(own.States), func(state string) bool { return !slices.Contains(def.Actions(), state) })
 		for _, stay := range s.stays {
-			states := w.plan.Allowed(stay, own, seen[stay.Of])
+			states := own.States
+			if !w.IsEmpty(stay.Of) {
+				states = w.plan.Allowed(stay, own, seen[stay.Of])
+				fixed = slices.DeleteFunc(fixed, func(state string) bool { return stay.IsEdit() && slices.Contains(states, state) })
+			}
 			if len(states) == len(own.States) || len(states) == 0 && stay.IsEvent() {
 				states = nil
 			} else if out.Limits = append(out.Limits, Limit{stay, states}); len(states) == 0 {
-				d.Advice.Hints = append(d.Advice.Hints, mine.Hint{Numbers: []string{"amount"}, OneIn: 100, Rule: spec.Rule{
+				hint(guess.Rule{Of: stay.Of, OneIn: 100, Rule: spec.Rule{
 					Name: "no-" + strings.ReplaceAll(stay.Action, "_", "-"), Actions: []string{stay.Action}, Require: "data.amount == 0", Description: stay.Never,
 				}})
 			}
 			stays = append(stays, spec.Stay{Actions: []string{stay.Action}, States: states})
+		}
+		if r, ok := w.plan.LinesRule(s.Node, fixed); ok {
+			hint(r)
 		}
 		return stays
 	}

@@ -24,6 +24,11 @@ var (
 	// Columns with countWords are no money, and those with mirrorWords follow the payments.
 	countWords  = vocabularyOf("id count quantity qty rate percent percentage weight number item attempt time second ms byte size page")
 	mirrorWords = vocabularyOf("paid payment received captured charged refunded due outstanding remaining balance authorized")
+	// An integer whose name ends with one of keyWords names a row or a kind.
+	keyWords = vocabularyOf("identifier ident key fk pk uid ref reference code no nr type kind category class group rule list account currency method")
+	// A total may exceed its lines by columns with extraWords, and fall short of them by those with rebateWords.
+	extraWords  = vocabularyOf("tax vat shipping postage freight delivery fee surcharge tip")
+	rebateWords = vocabularyOf("discount rebate promo coupon voucher adjustment")
 	refundWords = vocabularyOf("refund chargeback credit reimbursement")
 )
 
@@ -72,6 +77,23 @@ func quantityOf(t *schema.Table) string {
 	return ""
 }
 
+// mayBeMoney reports whether a column is a number that is neither a key nor a count.
+func (p *Plan) mayBeMoney(t *schema.Table, c schema.Column) bool {
+	isKey := slices.Contains(t.Key, c.Name) || c.Kind == schema.Integer && keyWords.ends(c.Name) ||
+		slices.ContainsFunc(p.keys[t], func(k schema.ForeignKey) bool { return slices.Contains(k.Columns, c.Name) })
+	return isNumber(c) && !isKey && !slices.ContainsFunc(besides(c.Name, words(t.Name)), countWords.has)
+}
+
+// isNamed reports whether a column has the name of an amount.
+func isNamed(name string) bool { return totalWords.in(name) || amountWords.in(name) }
+
+// OtherAmounts returns the columns of a node that look like amounts, and that the mapping does not read.
+func (p *Plan) OtherAmounts(n *Node) []string {
+	return columnNames(n.Table, func(c schema.Column) bool {
+		return p.mayBeMoney(n.Table, c) && (isNamed(c.Name) || rebateWords.in(c.Name)) && !slices.Contains(n.Amount.Columns, c.Name)
+	})
+}
+
 // amount guesses by names.
 func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
 	if chosen, ok := p.chosen[flagAmount][t]; ok && chosen == None {
@@ -89,10 +111,8 @@ func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
 		return n
 	}
 	numbers := columnNames(t, func(c schema.Column) bool {
-		foreign := besides(c.Name, own)
-		return isNumber(c) && !slices.ContainsFunc(foreign, countWords.has) && !slices.ContainsFunc(foreign, mirrorWords.has) && !slices.Contains(t.Key, c.Name)
+		return p.mayBeMoney(t, c) && !slices.ContainsFunc(besides(c.Name, own), mirrorWords.has)
 	})
-	isNamed := func(name string) bool { return totalWords.in(name) || amountWords.in(name) }
 	a.candidates = slices.DeleteFunc(slices.Clone(numbers), func(name string) bool { return !isNamed(name) })
 	if len(a.candidates) == 0 {
 		if quantity := quantityOf(t); isLine && quantity != "" {

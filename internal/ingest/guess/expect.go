@@ -1,15 +1,18 @@
 package guess
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/spec"
 )
 
 // enoughSeen is how many instances must show a thing before its absence counts.
-const enoughSeen = 30
+// fewSeen is how many show that an application does not do it as a rule.
+const enoughSeen, fewSeen = 30, 5
 
 var (
 	paidWords   = vocabularyOf("paid settled captured")
@@ -36,12 +39,20 @@ type stayKind uint8
 const (
 	bookkeeping stayKind = iota
 	edit
+	editWithState
+	line
+	removal
 	correction
 	event
 )
 
 // IsEvent reports whether the action is something that happens in the workflow, and not a way to keep its amounts.
 func (s Stay) IsEvent() bool { return s.kind == event }
+
+func (s Stay) isOfLine() bool { return s.kind == line || s.kind == removal }
+
+// IsEdit reports whether the action changes the amount of an instance or its lines.
+func (s Stay) IsEdit() bool { return s.kind == edit || s.kind == editWithState || s.isOfLine() }
 
 // Stays returns the actions that the mapping has for the instances of a node, besides their changes of state.
 func (p *Plan) Stays(n *Node) (stays []Stay) {
@@ -50,12 +61,14 @@ func (p *Plan) Stays(n *Node) (stays []Stay) {
 			column = "the amount " + n.Amount.String()
 		}
 		stays = append(stays, Stay{ChangeAmount, n, column + " gets a value", "", bookkeeping},
-			Stay{EditAmount, n, column + " changes, and the state does not", "T" + column[1:] + " changes only together with the state", edit})
+			Stay{EditAmount, n, column + " changes, and the state does not", "T" + column[1:] + " changes only together with the state", edit},
+			Stay{EditWithState, n, column + " changes on the way into the state", "T" + column[1:] + " never changes together with the state", editWithState})
 	}
 	for _, child := range p.children(n) {
 		table := child.Table.Name
 		if child.Role == Line {
-			stays = append(stays, Stay{child.Action(), child, "the amount of " + table + " changes", "The amount of " + table + " never changes", edit})
+			stays = append(stays, Stay{child.Action(), child, "a row of " + table + " is added or changed", "No row of " + table + " is added or changed", line},
+				Stay{child.Correction(), child, "a row of " + table + " is removed or changed", "No row of " + table + " is removed or changed", removal})
 		} else if stays = append(stays, Stay{child.Action(), child, "a row of " + table + " counts", "", event}); child.isMoney() {
 			stays = append(stays, Stay{child.Correction(), child, "a row of " + table + " that has counted is changed or deleted",
 				"No row of " + table + " is changed or deleted once it has counted", correction})
@@ -81,13 +94,25 @@ type Seen struct {
 // Allowed returns the states that are to allow a Stay. A short watch shows little, so a state forbids it only if many instances, the
 // transitions or its name speak for that. ofRows is about the instances of s.Of, if it has any.
 func (p *Plan) Allowed(s Stay, seen, ofRows Seen) []string {
+	if s.kind == editWithState {
+		return p.allowedWithState(s, seen)
+	}
+	actions, isLine := []string{s.Action}, s.isOfLine()
+	if isLine { // where lines come, they may go
+		actions = []string{s.Of.Action(), s.Of.Correction()}
+	}
 	var times int64
-	for _, n := range seen.Stays[s.Action] {
-		times += n
+	in := map[string]int64{}
+	for _, action := range actions {
+		for state, n := range seen.Stays[action] {
+			times, in[state] = times+n, in[state]+n
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(seen.States), func(state string) bool {
 		switch {
-		case s.kind == bookkeeping, seen.Stays[s.Action][state] > 0:
+		case s.kind == bookkeeping, in[state] > 0:
+			return false
+		case s.kind == removal && means(state, endedWords): // what was called off may be deleted, its lines first
 			return false
 		case s.kind == event && s.Of.isRefund():
 			return times >= enoughSeen || means(state, failedWords)
@@ -97,12 +122,27 @@ func (p *Plan) Allowed(s Stay, seen, ofRows Seen) []string {
 			return false
 		}
 		entered := seen.Entered[state]
-		if s.Of.Role == Line && s.Action != EditAmount && times == 0 { // a table that is seldom used
+		if isLine && times == 0 { // a table that is seldom used
 			entered = 0
 		}
 		return entered >= enoughSeen || times >= enoughSeen && 3*entered >= enoughSeen || means(state, closedWords) || seen.isFinal(state)
 	})
 }
+
+// allowedWithState returns the states that allow an edit, and those for which too little was seen. An application may well fix an amount
+// on the way into a state, and clear it when it calls something off.
+func (p *Plan) allowedWithState(s Stay, seen Seen) []string {
+	open := p.Allowed(Stay{Action: EditAmount, Of: s.Of, kind: edit}, seen, Seen{})
+	return slices.DeleteFunc(slices.Clone(seen.States), func(state string) bool {
+		needs := int64(fewSeen)
+		if isCalledOff(state) {
+			needs = enoughSeen
+		}
+		return seen.Stays[s.Action][state] == 0 && !slices.Contains(open, state) && seen.Entered[state] >= needs
+	})
+}
+
+func isCalledOff(state string) bool { return means(state, endedWords) || means(state, undoneWords) }
 
 func (s Seen) isFinal(state string) bool {
 	return slices.ContainsFunc(s.Transitions, func(t spec.Transition) bool { return t.To == state && t.From != state && t.Action != spec.Internal }) &&
@@ -126,14 +166,48 @@ type Rule struct {
 	spec.Rule
 	// Needs is in how many instances it must have held, and it may have been broken in one of OneIn.
 	Needs, OneIn int
+	// Of has the rows that it is about.
+	Of *Node
+}
+
+// sum is the total of the amounts of an action, in a rule.
+func sum(action string) string { return field("sum", action) + ".amount" }
+
+// LinesRule returns the rule that compares the amount of a node with its lines, for the steps into some states in which neither
+// changes any more. Taxes and discounts may have been 0 in all that was seen, so their columns weaken the rule, or prevent it.
+func (p *Plan) LinesRule(n *Node, fixed []string) (r Rule, ok bool) {
+	has := func(v vocabulary) bool {
+		return slices.ContainsFunc(n.Table.Columns, func(c schema.Column) bool { return v.in(c.Name) && p.mayBeMoney(n.Table, c) })
+	}
+	var sums, tables []string
+	rounded := false
+	for _, child := range p.children(n) {
+		if child.Role == Line && slices.ContainsFunc(child.Amount.Columns, isNamed) {
+			r.Of, sums, tables = cmp.Or(r.Of, child), append(sums, sum(child.Action())+" - "+sum(child.Correction())), append(tables, child.Table.Name)
+			rounded = rounded || child.Amount.Product && !slices.ContainsFunc(child.Amount.Columns, func(c string) bool { return child.Table.Column(c).Kind == schema.Integer })
+		}
+	}
+	r.Name, r.Needs, r.OneIn, r.Actions = "lines-add-up", 10, 50, slices.DeleteFunc(slices.Clone(fixed), isCalledOff)
+	total, lines, relation := sum(ChangeAmount), strings.Join(sums, " + "), "is"
+	switch {
+	case has(extraWords) && rounded:
+		r.Require, relation = total+" + 0.05 >= "+lines, "is, but for rounding, at least"
+	case has(extraWords):
+		r.Require, relation = total+" >= "+lines, "is at least"
+	case rounded:
+		r.Require, relation = fmt.Sprintf("%s + 0.05 >= %s && %[1]s - 0.05 <= %[2]s", total, lines), "is, but for rounding,"
+	default:
+		r.Require = total + " == " + lines
+	}
+	r.Description = fmt.Sprintf("At %s, %s %s the sum of %s", strings.Join(r.Actions, " or "), n.Amount, relation, strings.Join(tables, " and "))
+	return r, n.Amount.Exists() && len(sums) > 0 && len(r.Actions) > 0 && !has(rebateWords)
 }
 
 // Rules returns the rules that a careful person would expect of the amounts of a node, to which transitions lead into some states.
 func (p *Plan) Rules(n *Node, states []string) (rules []Rule) {
-	sum := func(action string) string { return field("sum", action) + ".amount" }
 	money := slices.DeleteFunc(p.children(n), func(o *Node) bool { return !o.isMoney() })
 	for _, child := range money {
-		r := Rule{Rule: spec.Rule{Name: child.Name + "-covered", Actions: []string{child.Action()}}, OneIn: 25}
+		r := Rule{Rule: spec.Rule{Name: child.Name + "-covered", Actions: []string{child.Action()}}, OneIn: 25, Of: child}
 		taken, bound, what := fmt.Sprintf("%s - %s + data.amount", sum(child.Action()), sum(child.Correction())), sum(ChangeAmount), n.Amount.String()
 		var sums, tables []string // of the money that goes the other way
 		for _, o := range money {
@@ -159,12 +233,12 @@ func (p *Plan) Rules(n *Node, states []string) (rules []Rule) {
 		}
 		paid := slices.DeleteFunc(slices.Clone(states), func(state string) bool { return !means(state, paidWords) || partWords.in(state) })
 		if len(paid) > 0 && n.Amount.Exists() && !child.isRefund() && moneyWords.ends(child.Table.Name) {
-			rules = append(rules, Rule{Needs: 10, OneIn: 50, Rule: spec.Rule{
+			rules = append(rules, Rule{Needs: 10, OneIn: 50, Of: child, Rule: spec.Rule{
 				Name: child.Name + "-complete", Actions: paid, Require: sum(child.Action()) + " - " + sum(child.Correction()) + " >= " + sum(ChangeAmount),
 				Description: fmt.Sprintf("At %s, the amounts of %s cover %s", strings.Join(paid, " or "), child.Table.Name, n.Amount),
 			}})
 		}
-		rules = append(rules, Rule{Needs: 10, OneIn: 100, Rule: spec.Rule{
+		rules = append(rules, Rule{Needs: 10, OneIn: 100, Of: child, Rule: spec.Rule{
 			Name: child.Name + "-not-negative", Actions: r.Actions, Require: "data.amount >= 0", Description: "No amount of " + child.Table.Name + " is negative",
 		}})
 	}

@@ -22,8 +22,12 @@ func TestAStateForbidsOnlyWithAReason(t *testing.T) {
 		{action: ChangeAmount, want: "cart review paid 7 cancelled"},
 		{action: EditAmount, want: "cart review"}, // 7 is final
 		{action: EditAmount, entered: map[string]int64{"cart": 30, "review": 29}, times: map[string]int64{"paid": 1}, want: "review paid"},
-		{action: "change_line_item", entered: map[string]int64{"review": 10}, times: map[string]int64{"cart": 30}, want: "cart"},
-		{action: "change_line_item", entered: map[string]int64{"cart": 99}, want: "cart review"},
+		{action: EditWithState, entered: map[string]int64{"paid": 4}, want: "cart review paid 7 cancelled"},
+		{action: EditWithState, entered: map[string]int64{"review": 29, "paid": 5, "7": 5, "cancelled": 29}, want: "cart review cancelled"},
+		{action: EditWithState, entered: map[string]int64{"review": 30, "paid": 30, "cancelled": 30}, times: map[string]int64{"paid": 1}, want: "cart paid 7"},
+		{action: "remove_line_item", want: "cart review cancelled"},
+		{action: "add_line_item", entered: map[string]int64{"review": 10}, times: map[string]int64{"cart": 30}, want: "cart"},
+		{action: "add_line_item", entered: map[string]int64{"cart": 99}, want: "cart review"},
 		{action: "add_payment", times: map[string]int64{"review": 29}, want: "cart review paid 7"},
 		{action: "add_payment", times: map[string]int64{"review": 29, "cancelled": 1}, want: "review cancelled"},
 		{action: "correct_payment", want: "cart review"},
@@ -56,6 +60,25 @@ func TestRefundsOfAnOrderAreBoundByItsPayments(t *testing.T) {
 	} {
 		if got[name] != want {
 			t.Errorf("%s requires %s", name, got[name])
+		}
+	}
+}
+
+func TestATotalIsComparedWithItsLines(t *testing.T) {
+	const total, lines = "sum.change_amount.amount", "sum.add_line.amount - sum.remove_line.amount"
+	for columns, want := range map[[2]string]string{
+		{"", "quantity price"}:                 total + " == " + lines,
+		{"tax_amount", "quantity price"}:       total + " >= " + lines,
+		{"", "quantity:decimal price:decimal"}: total + " + 0.05 >= " + lines + " && " + total + " - 0.05 <= " + lines,
+		{"discount", "quantity price"}:         "",
+		{"", "quantity"}:                       "",
+	} {
+		p, err := planOf("orders: *id status:text total "+columns[0]+"\nlines: *id order_id "+columns[1], Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r, ok := p.LinesRule(p.Nodes[0], []string{"paid", "cancelled"}); ok != (want != "") || ok && (r.Require != want || !slices.Equal(r.Actions, []string{"paid"})) {
+			t.Errorf("%q: %t, %s at %s", columns, ok, r.Require, r.Actions)
 		}
 	}
 }

@@ -236,6 +236,7 @@ order_payment_collection leads from order
 payment_collection event of order status=status amount=amount counts=completed
 payment event of payment_collection amount=amount
 refund event of payment_collection amount=amount`},
+		"keys are no amounts": {tables: "bills: *id status:text tax>rates fee_code price_list\nrates: *id", want: "bills status=status"},
 		"a log about something else": {tables: "jobs: *id status:text\n+ 1 done\njob_events: *id job_id>jobs status:text\n+ 1 1 200",
 			want: "jobs status=status history=job_events[]its entries do not end in the states of their rows"},
 	} {

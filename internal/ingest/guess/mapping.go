@@ -12,19 +12,20 @@ import (
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
-// The amounts of the action ChangeAmount add up to that of an instance. EditAmount says that this has changed within a state.
-const ChangeAmount, EditAmount = "change_amount", "edit_amount"
+// The amounts of the action ChangeAmount add up to that of an instance. EditAmount says that this has changed within a state,
+// and EditWithState that it has changed on the way into one.
+const ChangeAmount, EditAmount, EditWithState = "change_amount", "edit_amount", "edit_amount_and_state"
 
 // Action returns the action that a row is to its owner.
-func (n *Node) Action() string {
-	if n.Role == Line {
-		return "change_" + n.Name
-	}
-	return "add_" + n.Name
-}
+func (n *Node) Action() string { return "add_" + n.Name }
 
 // Correction returns the action that takes back an amount which has counted.
-func (n *Node) Correction() string { return "correct_" + n.Name }
+func (n *Node) Correction() string {
+	if n.Role == Line {
+		return "remove_" + n.Name
+	}
+	return "correct_" + n.Name
+}
 
 // Name returns the name of the mapping.
 func (p *Plan) Name() string {
@@ -109,9 +110,9 @@ func (m *mappingText) instance(n *Node) {
 	m.step(n, n, fmt.Sprintf("Each change of its amount is a step, so rules read the present one as sum.%s.amount.", ChangeAmount),
 		"when", scalar(`e.op == "c" || `+changed), "id", id, "action", action(ChangeAmount),
 		"data", "{amount: "+inFlow(fmt.Sprintf(`%s - (e.op == "c" ? 0 : %s)`, amount, was))+"}", "on_delete", "skip")
-	m.step(n, n, "Such a change without one of the state is an edit, which only some states allow.",
-		"when", scalar(fmt.Sprintf("%s && %s == %s", changed, field(after, n.Status.Column), field(before, n.Status.Column))),
-		"id", id, "action", action(EditAmount), "data", "{amount: "+inFlow(n.minus(amount, was))+"}", "on_delete", "skip")
+	kind := fmt.Sprintf("%s == %s ? %q : %q", field(after, n.Status.Column), field(before, n.Status.Column), EditAmount, EditWithState)
+	m.step(n, n, "Such a change is also an edit, with or without a change of the state. Only some states allow each.",
+		"when", scalar(changed), "id", id, "action", scalar(kind), "data", "{amount: "+inFlow(n.minus(amount, was))+"}", "on_delete", "skip")
 }
 
 func (m *mappingText) event(n *Node) {
@@ -146,18 +147,40 @@ func (m *mappingText) event(n *Node) {
 }
 
 func (m *mappingText) line(n *Node) {
+	owner := n.Owner()
 	id, linked := m.ownerOf(n)
-	value := func(row string, conditions []string) string {
-		if conditions = append(conditions, n.present(row)...); len(conditions) > 0 {
-			return fmt.Sprintf("(%s ? %s : 0)", all(conditions...), n.amountOf(row))
-		}
-		return n.amountOf(row)
+	counts, data := slices.Concat(linked, n.present(after)), "{amount: "+inFlow(n.amountOf(after))+"}"
+	comment := fmt.Sprintf("A row of %s is added or removed. If it gets another amount or another %s, it is removed and added again.", n.Table.Name, owner.Name)
+	if len(n.Table.Key) > 0 {
+		m.step(owner, n, comment, "once", scalar(all(counts...)), "id", scalar(id), "action", action(n.Action()), "data", data, "undo", scalar(n.Correction()))
+		return
 	}
-	now, was := value(after, nil), value(before, n.keyed(before))
-	difference := fmt.Sprintf(`(e.op == "d" ? 0 : %s) - (e.op == "c" ? 0 : %s)`, now, was)
-	m.step(n.Owner(), n, fmt.Sprintf("A row of %s is added, changed or removed. The amounts of these steps add up to that of all rows.", n.Table.Name),
-		"when", scalar(all(append(linked, fmt.Sprintf(`(e.op != "u" || %s != %s)`, now, was))...)), "id", scalar(id), "action", action(n.Action()),
-		"data", "{amount: "+inFlow(difference)+"}", "on_delete", "{action: "+inFlow(n.Action())+"}")
+	// Without a primary key there is no once, and only the changes tell.
+	differs := []string{`e.op != "u"`, n.amountOf(after) + " != " + n.amountOf(before)}
+	for _, c := range append(slices.Clone(n.Columns), n.Deleted) {
+		if c != "" {
+			differs = append(differs, field(after, c)+" != "+field(before, c))
+		}
+	}
+	changed := "(" + strings.Join(differs, " || ") + ")"
+	former, linked := id, append(linked, n.keyed(before)...) // keys lead only from the new row
+	if columns := n.keyOfParent(); columns != nil {
+		former, linked = idOf(owner, before, columns), n.keyed(before)
+	}
+	m.step(owner, n, comment, "when", scalar(all(slices.Concat([]string{`e.op != "c"`, changed}, linked, n.present(before))...)), "id", scalar(former),
+		"action", action(n.Correction()), "data", "{amount: "+inFlow(n.amountOf(before))+"}", "on_delete", "{action: "+inFlow(n.Correction())+"}")
+	m.step(owner, n, "This is the row as it is afterwards.", "when", scalar(all(append([]string{changed}, counts...)...)), "id", scalar(id),
+		"action", action(n.Action()), "data", data, "on_delete", "skip")
+}
+
+// keyOfParent returns the columns that have the primary key of the parent, if they have and the parent is the owner.
+func (n *Node) keyOfParent() (columns []string) {
+	if key := n.Parent.Table.Key; n.Parent.Status != nil && slices.Equal(slices.Sorted(slices.Values(n.Targets)), slices.Sorted(slices.Values(key))) {
+		for _, c := range key {
+			columns = append(columns, n.Columns[slices.Index(n.Targets, c)])
+		}
+	}
+	return columns
 }
 
 // ownerOf returns the id of a row's owner, and the conditions under which it has one. It declares the keys on the way.
@@ -165,11 +188,7 @@ func (m *mappingText) ownerOf(n *Node) (id string, linked []string) {
 	row, linked := after, n.keyed(after)
 	for ; ; n = n.Parent {
 		parent := n.Parent
-		if parent.Status != nil && slices.Equal(slices.Sorted(slices.Values(n.Targets)), slices.Sorted(slices.Values(parent.Table.Key))) {
-			var columns []string
-			for _, c := range parent.Table.Key {
-				columns = append(columns, n.Columns[slices.Index(n.Targets, c)])
-			}
+		if columns := n.keyOfParent(); columns != nil {
 			if row != after {
 				linked = append(linked, n.keyed(row)...)
 			}

@@ -9,12 +9,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
 // maxStates is the most values that a status column is believed to have. noState stands for null and for the empty text.
-const maxStates, noState = 60, "none"
+const maxStates, noState = 60, mapping.NoState
 
 var (
 	statusWords  = vocabularyOf("status state")

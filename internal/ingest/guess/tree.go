@@ -281,6 +281,24 @@ func (p *Plan) leaveOut(parent *Node, t *schema.Table, why string) {
 	}
 }
 
+// Behind returns the tables with numbers or a status to which a link table leads that is left out, unless they are named elsewhere.
+func (p *Plan) Behind(o LeftOut) (names []string) {
+	for _, k := range p.keys[o.Table] {
+		t := p.table(k.To)
+		if o.Why != bare || t == nil || p.nodeOf(t) != nil || sharedWords.ends(t.Name) || slices.Contains(names, t.Name) ||
+			slices.ContainsFunc(p.LeftOut, func(other LeftOut) bool { return other.Table == t }) {
+			continue
+		}
+		if p.status(t) != nil || slices.ContainsFunc(t.Columns, func(c schema.Column) bool { return p.mayBeMoney(t, c) && (c.Kind == schema.Decimal || isNamed(c.Name)) }) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// bare is the reason for a table that has nothing to check.
+const bare = "it has no status and no amount"
+
 // prune drops the passages that lead nowhere.
 func (p *Plan) prune() {
 	for i, n := range slices.Backward(p.Nodes) {
@@ -288,7 +306,7 @@ func (p *Plan) prune() {
 			continue
 		}
 		if p.Nodes = slices.Delete(p.Nodes, i, i+1); p.linked(n) == nil {
-			p.leaveOut(n.Parent, n.Table, "it has no status and no amount")
+			p.leaveOut(n.Parent, n.Table, bare)
 		}
 	}
 	p.LeftOut = slices.DeleteFunc(p.LeftOut, func(o LeftOut) bool { return p.nodeOf(o.Table) != nil })

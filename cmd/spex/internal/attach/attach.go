@@ -124,7 +124,7 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if err := dir.WriteAll(plan.Mapping(), r.specs); err != nil {
 		return err
 	}
-	r.partial = w.Partial
+	r.partial, r.empty = w.Partial, slices.DeleteFunc(slices.Clone(plan.Nodes), func(n *guess.Node) bool { return !w.IsEmpty(n) })
 	summary := r.summary()
 	return a.Emit(summary, summary.draw)
 }
@@ -176,7 +176,8 @@ type result struct {
 	counts  ingest.Counts
 	partial map[*schema.Table]string
 	specs   []attach.Spec
-	unseen  []*guess.Node
+	// unseen has the nodes whose status is not checked, and empty all of which no row was seen.
+	unseen, empty []*guess.Node
 }
 
 // watch reads the sample and the changes by the plan's mapping. The time counts from the sample.

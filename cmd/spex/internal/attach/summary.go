@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -172,6 +173,24 @@ func (r *result) notes() []string {
 		if n.Status != nil && len(n.Status.Others) > 0 {
 			note("Of %s, only %s is checked, and not %s: --status chooses another.", n.Table.Name, n.Status.Column, strings.Join(n.Status.Others, ", "))
 		}
+		if others := r.plan.OtherAmounts(n); len(others) > 0 && n.Amount.Exists() {
+			note("Of the amounts of %s, only %s is checked, and not %s: --amount chooses another.", n.Table.Name, n.Amount, strings.Join(others, ", "))
+		} else if len(others) > 0 {
+			note("No amount of %s is checked, although it has %s: --amount chooses one.", n.Table.Name, strings.Join(others, ", "))
+		}
+	}
+	if len(r.plan.LeftOut) > 0 {
+		note("No change in a table that is left out is checked, and no rule reads its rows.")
+	}
+	for _, o := range r.plan.LeftOut {
+		if behind := r.plan.Behind(o); len(behind) > 0 {
+			note("%s leads to %s, whose amounts and states are not checked either: add keys and steps to the mapping for that.", o.Table.Name, strings.Join(behind, ", "))
+		}
+	}
+	note("The deletion of a row of %s is not checked: Spex forgets its instance. on_delete in the mapping can make it a step.",
+		strings.Join(cli.MapSlice(r.specs, func(s attach.Spec) string { return s.Node.Table.Name }), " or "))
+	for _, n := range r.empty {
+		note("No row of %s was seen, so it gives no rule, and every state allows its steps.", n.Table.Name)
 	}
 	for _, n := range r.unseen {
 		note("The status of %s is not checked, since no row of it was seen.", n.Table.Name)
@@ -290,7 +309,9 @@ func (s attachJSON) drawExceptions(w io.Writer, p cli.Painter) {
 			}
 		}
 	}
-	if heading != "" {
+	if !slices.ContainsFunc(s.Specs, func(one attachedSpecJSON) bool { return len(one.Rules) > 0 }) {
+		cli.Printf(w, "\nNo rule was proposed, so the existing rows were checked against none.\n")
+	} else if heading != "" {
 		cli.Printf(w, "\nNo row of the sample breaks a proposed rule.\n")
 	}
 }
