@@ -240,7 +240,7 @@ func (d *Discovery) transitions(s *spec.Specification) map[spec.Transition]strin
 		comments[t] = "seen only as the first record of an instance: correct the state that it comes from"
 	}
 	for _, state := range states {
-		if !named[state] { // a specification knows a state only by its transitions
+		if !named[state] || len(comments) == 0 { // a specification knows a state only by its transitions
 			comments[spec.Transition{From: state, Action: state, To: state}] = "not seen: instances were found in this state, and stayed there"
 		}
 	}

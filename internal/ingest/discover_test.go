@@ -137,3 +137,13 @@ func TestTimeoutsNeedALongEnoughWatch(t *testing.T) {
 		}
 	}
 }
+
+func TestRowsThatAllHaveOneStateGiveASpecification(t *testing.T) {
+	var steps []*request
+	for n := range 40 {
+		steps = append(steps, &request{Id: fmt.Sprint(n), ToState: "open", Snapshot: true})
+	}
+	if d, _ := draftOf(t, steps); !slices.Equal(d.Spec.States(), []string{"open"}) {
+		t.Errorf("%s", d.Text)
+	}
+}
