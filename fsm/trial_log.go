@@ -29,8 +29,13 @@ func NewTrial(def *typesv1.Specification) (*Trial, error) {
 }
 
 // Begin begins the next instance: in a state, or in the initial one if that is empty. It leaves out what only a cluster needs, such as
-// request ids. After a refusal there is no instance. An adopted instance may have a past.
-func (t *Trial) Begin(id, state string, adopt bool, past *statev1.PastPart, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
+// request ids. After a refusal there is no instance.
+func (t *Trial) Begin(id, state string, adopt bool, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
+	return t.BeginWithPast(id, state, adopt, nil, meta, eventTime, eventClock)
+}
+
+// BeginWithPast is Begin for an instance that may have a past, which counts only if it is adopted.
+func (t *Trial) BeginWithPast(id, state string, adopt bool, past *statev1.PastPart, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
 	s, key := t.shard, Key{ID: id}
 	req := request{kind: requests.Init, given: given{eventTime: eventTime}, arrived: s.now}
 	if adopt {

@@ -170,7 +170,7 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 	if !storable(p.Start.Time) {
 		return 0, outOfRange
 	}
-	if err := trial.Begin(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
+	if err := trial.BeginWithPast(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
 		return 0, err.Message
 	}
 	step, before := &j.step, trial.Reports()
