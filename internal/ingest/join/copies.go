@@ -110,7 +110,7 @@ func (c *copies) load(ctx context.Context, from source.Database) (n int64, err e
 			return n, err
 		}
 	}
-	c.Flush()
+	c.Settle(ctx)
 	return n, c.Err()
 }
 

@@ -4,6 +4,7 @@ package rows
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/spexio/spex/internal/sys/filelock"
 )
@@ -52,7 +54,12 @@ func NewScratch() (_ *Scratch, err error) {
 			DisableWAL: true, CacheSize: cacheBytes, MemTableSize: memtableBytes, L0StopWritesThreshold: 64, LBaseMaxBytes: 256 << 20, Logger: quiet{s},
 			EventListener: &pebble.EventListener{BackgroundError: s.Fail},
 		}
-		o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+		// Reads are random, and most miss the cache. The other levels inherit this.
+		o.Levels[0] = pebble.LevelOptions{
+			BlockSize: 1 << 10, IndexBlockSize: 16 << 10, FilterPolicy: bloom.FilterPolicy(10),
+			Compression: func() *sstable.CompressionProfile { return sstable.NoCompression },
+		}
+		o.Experimental.ReadSamplingMultiplier = -1 // reads start no compactions
 		s.db, err = pebble.Open(s.dir, o)
 	}
 	if err != nil {
@@ -153,6 +160,13 @@ func (s *Scratch) Flush() {
 		s.Fail(s.batch.Commit(pebble.NoSync))
 	}
 	s.batch.Reset()
+}
+
+// Settle is Flush after many writes. It brings all keys into one level, so that a read looks into one file.
+func (s *Scratch) Settle(ctx context.Context) {
+	if s.Flush(); s.db.Metrics().Total().TablesCount > 0 {
+		s.Fail(s.db.Compact(ctx, []byte{0}, []byte{0xff}, false))
+	}
 }
 
 // after returns the first key behind all with a prefix.
