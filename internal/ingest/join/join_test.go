@@ -646,3 +646,18 @@ func TestExistingRowsMayStillGetTheirKeys(t *testing.T) {
 		t.Error(r.bad)
 	}
 }
+
+func TestTruncateCountsAsNotCheckedWhereADeletionIsAStep(t *testing.T) {
+	r := newRig(t, shop)
+	r.must(r.joiner.Load(t.Context(), r.world, nil))
+	for _, table := range []string{"parcels", "refunds", "refunds", "orders"} {
+		r.joiner.Truncate(table)
+	}
+	for range 2 {
+		r.begin()
+		r.deliver()
+	}
+	if len(r.bad) != 1 || !strings.HasPrefix(r.bad[0], "TRUNCATE of refunds: ") {
+		t.Error(r.bad)
+	}
+}

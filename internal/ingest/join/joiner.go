@@ -2,7 +2,9 @@ package join
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
@@ -141,12 +143,23 @@ func (j *Joiner) Truncate(name string) {
 		j.open.pin()
 		t.Truncate()
 	}
+	if j.mapping.JudgesDeletions(name) && !slices.Contains(j.open.truncated, name) {
+		j.open.truncated = append(j.open.truncated, name)
+	}
 }
+
+var errTruncated = errors.New("it does not say which rows it removes, so undo and on_delete take no steps, and the totals keep those rows: " +
+	"use DELETE, or run 'spex ingest drop-slot' to read the totals from the rows again")
 
 // Commit implements source.Joiner.
 func (j *Joiner) Commit(ctx context.Context, at source.Position) error {
 	defer j.open.end()
 	j.copies.Flush()
+	for _, name := range j.open.truncated {
+		if err := j.out.Skip("TRUNCATE of "+name, errTruncated); err != nil {
+			return err
+		}
+	}
 	c := commit{Joiner: j, transaction: j.open, positions: positions{j.mapping.SourceOf(at.Stream), at}}
 	return c.run(ctx)
 }

@@ -15,6 +15,8 @@ type transaction struct {
 	length  int
 	// firstDelete is the number of the first deletion, plus one. The source puts them last, in their order.
 	firstDelete int
+	// truncated has the tables that it has emptied, if the deletion of their rows would be a step.
+	truncated []string
 	// net has what became of each row of the plan's tables.
 	net *rows.Spill[net]
 	// earlier has the copies as they were before, once pinned is set.
@@ -126,6 +128,7 @@ func (tx *transaction) end() {
 	if tx.pinned {
 		tx.earlier.Close()
 	}
+	tx.truncated = nil
 	tx.records.Clear()
 	tx.net.Clear()
 	tx.begun.Clear()

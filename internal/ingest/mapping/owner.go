@@ -70,3 +70,15 @@ func (s *Step) deletesChild() bool {
 func (p *Mapper) OfChild(step *spexv1.TransitionRequest) bool {
 	return slices.Contains(p.children, step)
 }
+
+// JudgesDeletions reports whether deleting a row of a table may be a step of its parent: by undo, or by the on_delete of a step.
+func (m *Mapping) JudgesDeletions(table string) bool {
+	for _, f := range m.Facts {
+		led := false
+		f.EachPath(func(path []*Key) { led = led || path[len(path)-1].To == table })
+		if f.OnDelete != "" && f.Table == table || f.Undoes && led {
+			return true
+		}
+	}
+	return slices.ContainsFunc(m.Steps, func(s *Step) bool { return s.Table == table && s.deletesChild() })
+}
