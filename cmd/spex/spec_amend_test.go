@@ -18,7 +18,7 @@ func TestADeviationLeadsToAllAcceptancesInTheFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Symlink(file, link); err != nil {
-		t.Skip(err)
+		t.Skip("NOT TESTED: this system makes no symbolic links:", err)
 	}
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", file)
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "door", "d")
