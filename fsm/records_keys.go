@@ -10,7 +10,7 @@ import (
 )
 
 // The kinds of keys in the store of a shard. Numbers and times are big endian, so that keys sort by them. No key has the slot:
-// see "Instances on disk" in docs/architecture.md. Besides them there is kv.Head, with a snapshot of the shard without its records.
+// see "Instances on disk" in docs/contributing/architecture.md. Besides them there is kv.Head, with a snapshot of the shard without its records.
 const (
 	// classKind, number: a class, with its counts.
 	classKind = 'c'

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command compare measures three Spex servers and three etcd members on this machine, in turns, and
-// prints tables for docs/benchmarks.md:
+// prints tables for docs/contributing/benchmarks.md:
 //
 //	go run ./test/compare
 //	go run ./test/compare --beside OLDER-SPEX --rows summary --duration 5s

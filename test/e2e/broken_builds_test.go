@@ -37,7 +37,7 @@ type breakCase struct {
 	short bool
 }
 
-// breakCases are the rows of the table in docs/testing.md.
+// breakCases are the rows of the table in docs/contributing/testing.md.
 var breakCases = []breakCase{
 	{broken.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
 	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, true},
@@ -315,7 +315,7 @@ func (r *drillRun) pauseLeaders(n int) {
 
 // TestBrokenTable: the table in the documentation names each break, with the checks that find it.
 func TestBrokenTable(t *testing.T) {
-	page, err := os.ReadFile("../../docs/testing.md")
+	page, err := os.ReadFile("../../docs/contributing/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -325,7 +325,7 @@ func TestBrokenTable(t *testing.T) {
 		line, _, _ := strings.Cut(rest, "\n")
 		for _, check := range c.checks {
 			if !found || !strings.Contains(line, "`"+check+"`") {
-				t.Errorf("docs/testing.md has no row %s that names %s", row, check)
+				t.Errorf("docs/contributing/testing.md has no row %s that names %s", row, check)
 			}
 		}
 	}

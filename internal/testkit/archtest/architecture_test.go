@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-const architecture = "docs/architecture.md"
+const architecture = "docs/contributing/architecture.md"
 
 // declarations has the names that each file declares outside of tests, by the path of
 // the file from the root: "Func", "Type", "Type.method", "Type.Field".

@@ -35,7 +35,7 @@ func Data(t testing.TB) string {
 	t.Helper()
 	dir := os.Getenv("SPEX_DATA")
 	if dir == "" {
-		t.Skip("SPEX_DATA is not set: docs/testing.md describes the directory that it names")
+		t.Skip("SPEX_DATA is not set: docs/contributing/testing.md describes the directory that it names")
 	}
 	return dir
 }
