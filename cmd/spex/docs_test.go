@@ -26,7 +26,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 			t.Errorf("docs/cli/%s is old: run go run ./cmd/spex docs docs/cli\n%s", name, firstDifference(string(have), string(page)))
 		}
 	}
-	have, err := filepath.Glob(filepath.Join(dir, "*.md"))
+	have, err := filepath.Glob(filepath.Join(dir, "spex*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

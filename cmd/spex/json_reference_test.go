@@ -19,11 +19,11 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 )
 
-// TestJSONReference generates the tables of docs/json.md from the source of the structs, and compares
+// TestJSONReference generates the tables of docs/cli/json.md from the source of the structs, and compares
 // them with the page. It also fails for a field without a meaning, and for a struct that the page omits.
 func TestJSONReference(t *testing.T) {
 	const (
-		file    = "../../docs/json.md"
+		file    = "../../docs/cli/json.md"
 		command = "go test ./cmd/spex -run TestJSONReference -update"
 		marker  = "<!-- The rest is generated from the structs of cmd/spex: " + command + " -->\n"
 	)
@@ -33,13 +33,13 @@ func TestJSONReference(t *testing.T) {
 	}
 	introduction, have, ok := strings.Cut(string(page), marker)
 	if !ok {
-		t.Fatalf("docs/json.md lacks the line %s", marker)
+		t.Fatalf("docs/cli/json.md lacks the line %s", marker)
 	}
 	r := &jsonReference{t: t, structs: parseStructs(t, "*.go", "*/*.go", "internal/*/*.go", "../../lts/hml/*.go"), shown: map[string]bool{}}
 	want := r.render()
 	for name := range r.structs {
 		if strings.HasSuffix(name, "JSON") && !r.shown[name] {
-			t.Errorf("no section of docs/json.md has %s: add it to jsonCommands", name)
+			t.Errorf("no section of docs/cli/json.md has %s: add it to jsonCommands", name)
 		}
 	}
 	if *update {
@@ -47,7 +47,7 @@ func TestJSONReference(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if have != want {
-		t.Errorf("docs/json.md is old: run %s\n%s", command, firstDifference(have, want))
+		t.Errorf("docs/cli/json.md is old: run %s\n%s", command, firstDifference(have, want))
 	}
 }
 
@@ -74,7 +74,7 @@ func TestJSONReferenceHasEveryCommand(t *testing.T) {
 	}
 	visit(newRootCommand(&cli.App{Env: func(string) string { return "" }}))
 	for name := range listed {
-		t.Errorf("docs/json.md names %s, which is no command", name)
+		t.Errorf("docs/cli/json.md names %s, which is no command", name)
 	}
 }
 
@@ -106,7 +106,7 @@ func parseStructs(t *testing.T, patterns ...string) map[string]*ast.StructType {
 	return structs
 }
 
-// jsonReference writes the generated part of docs/json.md.
+// jsonReference writes the generated part of docs/cli/json.md.
 type jsonReference struct {
 	t       *testing.T
 	structs map[string]*ast.StructType

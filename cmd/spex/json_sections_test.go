@@ -1,6 +1,6 @@
 package main
 
-// jsonSection is a section of docs/json.md.
+// jsonSection is a section of docs/cli/json.md.
 type jsonSection struct {
 	title string // commands, separated by commas, or the name of a shared object
 	typ   string // the struct, with its package; after "[]" for an array
@@ -62,7 +62,7 @@ var jsonCommands = []jsonSection{
 	{"token list", "[]access.tokenJSON", ""},
 	{"token revoke", "access.revokedJSON", ""},
 	{"token whoami", "access.callerJSON", ""},
-	{"changes", "[]access.changeJSON", "It is the [audit log](security.md#audit-log), newest first."},
+	{"changes", "[]access.changeJSON", "It is the [audit log](../security.md#audit-log), newest first."},
 	{"backup create, backup verify", "backup.ResultJSON", ""},
 	{"backup list", "[]backup.ResultJSON", "The oldest comes first."},
 	{"restore", "backup.RestoreJSON", "After `--cancel` the fields of the backup are empty."},
@@ -93,10 +93,10 @@ var withoutJSON = []string{"dev", "drill agent", "lts convert", "lts minimize", 
 var jsonObjects = []jsonSection{
 	{"Transition", "view.TransitionJSON", "The initialisation has the action `__initialisation__`. The internal action is `__internal__`."},
 	{"Instance", "instance.InstanceJSON", ""},
-	{"Held step", "instance.heldStepJSON", "A step that [waits for others](producers.md#name-what-a-step-follows-from)."},
+	{"Held step", "instance.heldStepJSON", "A step that [waits for others](../producers.md#name-what-a-step-follows-from)."},
 	{"Outcome", "view.OutcomeJSON", "Whether a step was fine."},
 	{"Finding", "view.RuleFindingJSON", "What a rule, or the timeout of a state, found at a step."},
-	{"Deviation", "model.deviationJSON", "One element of [the list](deviations.md)."},
+	{"Deviation", "model.deviationJSON", "One element of [the list](../deviations.md)."},
 	{"Summary", "view.VerdictJSON", "It sums up the deviations, and what was not checked."},
 	{"Standing", "view.StandingJSON", "How a specification stands after a command."},
 	{"Consequences", "look.ConsequencesJSON", "The forbidden steps whose `origin` is one deviation. They are not listed themselves."},
@@ -106,7 +106,7 @@ var jsonObjects = []jsonSection{
 	{"Model", "view.ModelJSON", ""},
 	{"Model grade", "model.modelGradeJSON", ""},
 	{"Coverage", "view.CoverageJSON", ""},
-	{"Comparison", "compare.reportJSON", "[Comparing systems](comparing.md) explains its parts."},
+	{"Comparison", "compare.reportJSON", "[Comparing systems](../comparing.md) explains its parts."},
 	{"Trace", "compare.traceJSON", ""},
 	{"Token", "access.tokenJSON", ""},
 	{"Backup", "backup.ResultJSON", ""},
@@ -114,7 +114,7 @@ var jsonObjects = []jsonSection{
 	{"Node change", "cluster.NodeChangeJSON", ""},
 	{"Placement change", "cluster.planChangeJSON", ""},
 	{"Settings", "cluster.settingsValuesJSON", ""},
-	{"Drill deviations", "drill.drillFoundJSON", "What [your instances did wrong](drill.md#which-fault-breaks-your-workflow)."},
+	{"Drill deviations", "drill.drillFoundJSON", "What [your instances did wrong](../drill.md#which-fault-breaks-your-workflow)."},
 }
 
 // usualMeanings explains the fields that have no comment after them, by their names in JSON.
@@ -135,7 +135,7 @@ var usualMeanings = map[string]string{
 	"from":             "the state before; empty for the initialisation",
 	"from_state":       "the state before; empty for the initialisation",
 	"go_version":       "the Go that built it",
-	"grade":            "the [grade](comparing.md#grades)",
+	"grade":            "the [grade](../comparing.md#grades)",
 	"incarnation":      "differs when an identifier is used again",
 	"instance":         "the identifier of the instance",
 	"judgement":        "null unless the model lacked the step",

@@ -5,7 +5,7 @@ import (
 )
 
 // The structs whose names end in JSON, here and with the commands, define the JSON of the command line.
-// TestJSONReference generates docs/json.md from these structs: the comment after a field is its meaning
+// TestJSONReference generates docs/cli/json.md from these structs: the comment after a field is its meaning
 // there. Unknown values are null, lists are never null, times are RFC 3339 in UTC.
 
 // JSONTime is a point in time: RFC 3339 with up to nine decimals, in UTC; null when there is none.
