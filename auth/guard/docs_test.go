@@ -23,11 +23,11 @@ func TestPageHasTheRoles(t *testing.T) {
 		may  string
 	}{
 		{auth.Reader, "read, list and watch"},
-		{auth.Writer, "begin, step and delete instances"},
-		{auth.Owner, "change specifications, models and reviews"},
-		{auth.Backup, "take backups, and nothing of the roles above"},
-		{auth.Operator, "read everything, take backups, and change nodes, shards, placement and settings; not what `writer` and `owner` may"},
-		{auth.Admin, "everything, tokens included"},
+		{auth.Writer, "also begin, step and delete instances"},
+		{auth.Owner, "also change specifications, review deviations and erase instances"},
+		{auth.Backup, "only take backups"},
+		{auth.Operator, "read everything, take backups, and change nodes, shards and settings"},
+		{auth.Admin, "do everything, including restores and managing tokens"},
 	} {
 		var calls []string
 		for name, m := range Methods {

@@ -15,6 +15,7 @@ cluster:
   replication: 3 # replicas of each shard; 3 survive the loss of one server
 
 # A new cluster refuses programs until a backup is restored into it. Set it for the replacement of a lost cluster.
+# It has no effect after the restore, but removing it restarts the pods.
 awaitRestore: false
 
 # Any other setting of 'spex server', for example space_low: 15. See docs/configuration.md.
@@ -74,6 +75,8 @@ service:
 # Spread the servers over machines (soft or hard) and over zones (true, false or hard). With hard, a server rather waits than
 # shares a machine, or goes to a zone that has its share; that needs a machine for each server, or three zones. Set both
 # before the installation: volumes keep servers where they began. See docs/kubernetes.md.
+# zoneSpread: hard needs the label topology.kubernetes.io/zone on the machines. It counts every zone with a machine that nodeSelector
+# admits, even a tainted one.
 antiAffinity: soft
 zoneSpread: true
 # The label of a pod that has its zone, for 'spex server --zone'. Kubernetes 1.35 and later copy this one from the
@@ -86,13 +89,13 @@ podDisruptionBudget: true
 restartWhileDegraded: false
 
 # Only servers of this cluster reach the ports between servers. 'clients' limits who reaches the others: a list of
-# peers as in a NetworkPolicy; empty: everybody.
+# peers as in a NetworkPolicy; empty: everybody. Pods of ingest accept only scrapes, and may connect to anything.
 networkPolicy:
   enabled: true
   clients: []
 
 # Before an upgrade or a rollback lowers the number of servers, a job moves the replicas off those that go.
-# 'kubectl scale' does not do that.
+# 'kubectl scale' does not do that. With decommission: false, run 'spex cluster shrink' yourself.
 scaleDown:
   decommission: true
   timeout: 30m
@@ -112,6 +115,7 @@ backup:
 
 # A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md.
 #   mapping      the mapping as YAML, or as the text of its file. It goes into a ConfigMap, and its name into the Deployment's
+#                (from a file: --set-file 'ingest[0].mapping=jobs.yaml')
 #   replicas     1 by default; further copies stand by, or share the partitions of Kafka
 #   namespace    the namespace in Spex
 #   tokenSecret  a secret whose key 'tokens' has a token with the role writer; required if there are admin tokens
@@ -148,7 +152,8 @@ jobs:
 podSecurityContext: {}
 securityContext: {}
 
-# For the servers, written as in a pod.
+# For the servers, written as in a pod. For example, a secret setting:
+#   extraEnv: [{name: SPEX_NOTIFY_URL, valueFrom: {secretKeyRef: {name: spex-notify, key: url}}}]
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []
