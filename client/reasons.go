@@ -22,7 +22,7 @@ const (
 	refuse
 )
 
-// reasons decides every value of typesv1.Reason. Tests check this, and that docs/producers.md says the same.
+// reasons decides every value of typesv1.Reason. Tests check this, and that docs/cli/errors.md says the same.
 var reasons = map[typesv1.Reason]struct {
 	sentinel error
 	fate     fate

@@ -18,14 +18,15 @@ import (
 
 // The table decides every reason of the API, and the manual shows the same.
 func TestEveryReasonIsDecided(t *testing.T) {
-	page, err := os.ReadFile("../docs/producers.md")
+	page, err := os.ReadFile("../docs/cli/errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	words := map[fate]string{retryElsewhere: "waits", retryHere: "waits", awaitOperator: "waits for you", refuse: "is refused"}
+	_, table, _ := strings.Cut(string(page), "\n## Asynchronous steps\n")
+	words := map[fate]string{retryElsewhere: "waits", retryHere: "waits", awaitOperator: "waits until you fix the cause", refuse: "is refused"}
 	for number, name := range typesv1.Reason_name {
 		var shown []string
-		for line := range strings.Lines(string(page)) {
+		for line := range strings.Lines(table) {
 			if cells := strings.Split(line, " | "); len(cells) == 3 && strings.Contains(cells[0], "`"+strings.TrimPrefix(name, "REASON_")+"`") {
 				shown = append(shown, cells[1])
 			}

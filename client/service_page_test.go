@@ -16,9 +16,10 @@ func TestProducersPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, code, _ := strings.Cut(string(page), "```go\n")
+	_, code, _ := strings.Cut(string(page), "\n## A service that never waits\n")
+	_, code, _ = strings.Cut(code, "```go\n")
 	code, _, ok := strings.Cut(code, "```\n")
 	if !ok || len(code) < 100 || !strings.Contains(string(example), code) {
-		t.Errorf("the first Go code of docs/producers.md does not stand in service_example_test.go:\n%s", code)
+		t.Errorf("the service of docs/producers.md does not stand in service_example_test.go:\n%s", code)
 	}
 }

@@ -88,11 +88,16 @@ func incomplete(faults []Fault) string {
 // maxListed is how many violations WriteText lists.
 const maxListed = 50
 
-// WriteText writes the report for people.
+// WriteText writes the report for people. Without a Verdict, as in a drill without a workload, it writes only the deviations.
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
-	c := r.Counts
 	fmt.Fprintf(&b, "drill of %s, seed %d\n", rounded(r.Duration), r.Seed)
+	if r.Verdict == nil {
+		r.writeDeviations(&b)
+		_, err := io.WriteString(w, termtext.Lines(b.String()+"\n"))
+		return err
+	}
+	c := r.Counts
 	fmt.Fprintf(&b, "  %d operations on %d instances: %d writes acknowledged, %d calls refused, %d outcomes unknown (%d to the end), %d retries\n",
 		c.Operations, c.Instances, c.Acknowledged, c.Refused, c.Unknown, c.Unresolved, c.Retries)
 	fmt.Fprintf(&b, "  acknowledged after %s (median), %s (99 %%), %s (worst)\n", rounded(r.Latency.P50), rounded(r.Latency.P99), rounded(r.Latency.Worst))

@@ -1,4 +1,4 @@
-// A first program: a purchase that is shipped before it is paid.
+// A first program: a purchase that is shipped before it is paid, and one that began before the program reported steps.
 //
 //	spex dev                   # in another terminal
 //	go run ./examples/first
@@ -37,20 +37,26 @@ func main() {
 		log.Fatal(err)
 	}
 
-	id := "purchase-" + rand.Text()
-	if _, err := spex.Init(ctx, "purchase", id); err != nil {
-		log.Fatal(err)
-	}
-	for _, step := range []struct{ action, state string }{{"checkout", "pending"}, {"ship", "shipped"}} {
-		_, err := spex.Transition(ctx, id, step.action, step.state)
-		var forbidden *client.DeviationError
+	report := func(id, action, state string, options ...client.StepOption) {
+		_, err := spex.Transition(ctx, id, action, state, options...)
+		var deviation *client.DeviationError
 		switch {
-		case errors.As(err, &forbidden):
-			fmt.Println(step.action+":", forbidden.Response.GetExplanation())
+		case errors.As(err, &deviation):
+			fmt.Println(action+":", deviation.Response.GetExplanation())
 		case err != nil:
 			log.Fatal(err)
 		default:
-			fmt.Println(step.action + ": ok")
+			fmt.Println(action + ": ok")
 		}
 	}
+
+	id := "purchase-" + rand.Text() // a prefix, then your own key
+	if _, err := spex.Init(ctx, "purchase", id); err != nil {
+		log.Fatal(err)
+	}
+	report(id, "checkout", "pending")
+	report(id, "ship", "shipped")
+
+	older := "purchase-" + rand.Text() // began before the rollout
+	report(older, "pay", "paid", client.WithAdopt("purchase"))
 }

@@ -1,4 +1,4 @@
-// Reports the steps of an invoice to Spex. docs/http.md says how to run it.
+// Reports the steps of an invoice to Spex. docs/api.md says how to run it.
 import { randomUUID } from "node:crypto";
 import createClient from "openapi-fetch";
 import type { components, paths } from "./spex.js";

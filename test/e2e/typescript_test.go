@@ -13,7 +13,7 @@ import (
 )
 
 // TestTypeScriptExample makes a client from the description of a server that wants tokens, checks the
-// types of the example against it, and runs it, by the commands of docs/http.md.
+// types of the example against it, and runs it, by the commands of docs/api.md.
 func TestTypeScriptExample(t *testing.T) {
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("NOT TESTED: npm is not installed")

@@ -38,8 +38,8 @@ func TestExamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, code, _ := strings.Cut(string(program), "\npackage main\n")
-	if page, err := os.ReadFile("../../docs/getting-started.md"); err != nil || !strings.Contains(string(page), "```go\npackage main\n"+code+"```\n") {
-		t.Errorf("docs/getting-started.md does not show examples/first/main.go as it is: %v", err)
+	if page, err := os.ReadFile("../../docs/producers.md"); err != nil || !strings.Contains(string(page), "```go\npackage main\n"+code+"```\n") {
+		t.Errorf("docs/producers.md does not show examples/first/main.go as it is: %v", err)
 	}
 	c := Start(t, Options{Nodes: 1, Shards: 2, Replicas: 1, Loopback: true})
 	address := c.Server(0).Addr()
@@ -47,7 +47,7 @@ func TestExamples(t *testing.T) {
 	unpaid := fmt.Sprintf(format, "order")
 
 	for range 2 { // a second start works like the first
-		if got, want := runExample(t, filepath.Join(bin, "first"), address), "checkout: ok\n"+fmt.Sprintf(format, "purchase"); got != want {
+		if got, want := runExample(t, filepath.Join(bin, "first"), address), "checkout: ok\n"+fmt.Sprintf(format, "purchase")+"pay: ok\n"; got != want {
 			t.Errorf("first prints\n%s", got)
 		}
 	}

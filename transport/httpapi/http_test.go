@@ -73,7 +73,7 @@ func TestAnswersHaveEveryField(t *testing.T) {
 	}
 }
 
-// TestReasonsHaveTheirStatus is the table of errors in docs/http.md.
+// TestReasonsHaveTheirStatus is the table of errors in docs/cli/errors.md.
 func TestReasonsHaveTheirStatus(t *testing.T) {
 	httpOf := map[codes.Code]int{
 		codes.InvalidArgument: 400, codes.FailedPrecondition: 400, codes.NotFound: 404, codes.AlreadyExists: 409, codes.Aborted: 409,

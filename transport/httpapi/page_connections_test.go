@@ -8,7 +8,7 @@ import (
 )
 
 func TestPageHasTimeoutsAndHeaders(t *testing.T) {
-	page, err := os.ReadFile("../../docs/http.md")
+	page, err := os.ReadFile("../../docs/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestPageHasTimeoutsAndHeaders(t *testing.T) {
 		"| `" + strings.Join(passedOn, "`, `") + "` |",
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("docs/http.md lacks %q", want)
+			t.Errorf("docs/api.md lacks %q", want)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func eachMethod(visit func(service, method string)) {
 
 func readPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/http.md")
+	page, err := os.ReadFile("../../docs/cli/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,12 +66,12 @@ func TestPageHasEveryCall(t *testing.T) {
 	eachMethod(func(service, method string) {
 		name := service + "/" + method
 		if !strings.Contains(sections[name], "\ncurl ") {
-			t.Errorf("docs/http.md has no section %q with a command", name)
+			t.Errorf("docs/cli/http.md has no section %q with a command", name)
 		}
 		delete(sections, name)
 	})
 	for name := range sections {
-		t.Errorf("docs/http.md has a section %q, which is no call", name)
+		t.Errorf("docs/cli/http.md has a section %q, which is no call", name)
 	}
 }
 

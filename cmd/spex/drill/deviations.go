@@ -61,14 +61,9 @@ type drillWatch struct {
 }
 
 // watchDeviations starts the watch, and returns when a server has answered.
-func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []string, w *drill.Workload) (*drillWatch, error) {
+func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []string, since func(time.Time) (time.Duration, bool)) (*drillWatch, error) {
 	d := newDrillWatch(a.Now, f.describe, f.settle)
-	d.since = func(t time.Time) (time.Duration, bool) {
-		if w.Acknowledged() == 0 {
-			return 0, false
-		}
-		return w.Since(t), true
-	}
+	d.since = since
 	options := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: f.patience, AttemptTimeout: cli.MinAttempt}
 	a.Identify(&options)
 	var err error

@@ -38,6 +38,7 @@ type drillFlags struct {
 	html         string
 	history      string
 	keep         bool
+	noLoad       bool
 	compare      bool
 	patience     time.Duration
 	// failOnDeviation makes the answer "no" if an instance of the user deviated during a fault.
@@ -74,7 +75,11 @@ If no node of the cluster has the name of an agent, that agent breaks a service 
 For each fault the report lists which of your instances deviated from their specification,
 from the beginning of the fault until --settle after everything ran again.
 
-At the end the drill reads everything and compares it with the responses: no acknowledged
+With --no-load the drill breaks only such services. It starts no clients, writes nothing to
+the cluster, and does not check Spex itself. It implies --fail-on-deviation, and also ends
+with status 1 unless a step of yours was checked after each fault.
+
+Otherwise the drill finally reads everything and compares it with the responses: no acknowledged
 step may be lost, doubled or out of place, no read may be stale, and the responses about
 each instance must have an order in which all of them are right. The exit status is 1
 when Spex has broken one of these promises. It is 3 when no promise is broken and the
@@ -87,7 +92,7 @@ undone.`,
 		Example: `  spex drill --dev
   spex drill --dev --shards 3 --split-to 9
   spex drill --agent n1=http://127.0.0.1:7391 --agent n2=http://127.0.0.1:7392 --token-file token --count 20
-  spex drill --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s
+  spex drill --no-load --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s
   spex drill --ask --faults isolate --html drill.html`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -99,6 +104,12 @@ undone.`,
 				return err
 			}
 			f.countGiven = cmd.Flags().Changed("count")
+			if f.noLoad {
+				if err := f.checkNoLoad(cmd.Flags().Changed); err != nil {
+					return err
+				}
+				return runWithoutLoad(cmd.Context(), a, f)
+			}
 			return runDrill(cmd.Context(), a, f)
 		},
 	}
@@ -110,6 +121,7 @@ undone.`,
 	cli.DurationVar(fl, &f.duration, "duration", 0, "stop after this `time`; 0: after the last fault, or a minute without faults")
 	fl.StringArrayVar(&f.agents, "agent", nil, "`name=url` of the agent that can break the node or service of that name, repeatable; see 'spex drill agent'")
 	fl.StringVar(&f.tokenFile, "token-file", "", "`file` with the token of the agents (or env "+drillTokenEnv+")")
+	fl.BoolVar(&f.noLoad, "no-load", false, "break only services of yours, and write nothing to the cluster")
 	fl.BoolVar(&f.ask, "ask", false, "ask at this terminal for each fault")
 	fl.IntVar(&f.dev, "dev", 0, "start a cluster of this `number` of processes here, and break its nodes")
 	fl.Lookup("dev").NoOptDefVal = "3"
@@ -159,10 +171,12 @@ func (f *drillFlags) check() error {
 		return cli.Usagef("--split-to %d: use at most %d", f.splitTo, ring.MaxShards)
 	case f.dev != 0 && f.splitTo != 0 && f.splitTo <= f.shards:
 		return cli.Usagef("--split-to %d: the cluster of --dev begins with %d shards: give a higher number, or fewer --shards", f.splitTo, f.shards)
+	case len(f.faults) == 0 && f.noLoad:
+		return cli.Usagef("--faults is empty: use kill, pause or isolate")
 	case f.count < 0 || f.hold < 0 || f.settle < 0 || f.duration < 0 || f.patience <= 0:
 		return cli.Usagef("--count, --hold, --settle and --duration must not be negative, and --patience must be above zero")
 	case f.groups < 1 || f.groups > drill.MaxGroups:
-		return cli.Usagef("--groups %d: use 1 to %d", f.groups, drill.MaxGroups)
+		return cli.Usagef("--groups %d: use 1 to %d, or --no-load for a drill without clients of its own", f.groups, drill.MaxGroups)
 	case f.clients < 1 || f.clients > drill.MaxClients:
 		return cli.Usagef("--clients %d: use 1 to %d", f.clients, drill.MaxClients)
 	}
@@ -218,7 +232,13 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}()
 	var watch *drillWatch
 	if f.dev == 0 { // the cluster of --dev has no other instances
-		if watch, err = watchDeviations(ctx, a, f, addrs, w); err != nil {
+		since := func(t time.Time) (time.Duration, bool) {
+			if w.Acknowledged() == 0 {
+				return 0, false
+			}
+			return w.Since(t), true
+		}
+		if watch, err = watchDeviations(ctx, a, f, addrs, since); err != nil {
 			return err
 		}
 		defer watch.end()

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -9,8 +10,8 @@ import (
 
 // ReportJSON is the report of a drill.
 type ReportJSON struct {
-	OK         bool                 `json:"ok"`                 // no promise is broken
-	Incomplete *string              `json:"incomplete"`         // why the drill was not held as asked
+	OK         bool                 `json:"ok"`                 // no promise is broken; with `--no-load`: the drill has passed
+	Incomplete *string              `json:"incomplete"`         // why the drill could not finish as requested
 	Seed       uint64               `json:"seed"`               // for `--seed`; up to 2^64
 	Started    string               `json:"started"`            // the time of the first call
 	DurationMS float64              `json:"duration_ms"`        // how long the drill sent calls
@@ -106,13 +107,14 @@ func drillFound(f drill.Found) *drillFoundJSON {
 }
 
 func drillReport(r *drill.Report) ReportJSON {
-	c := r.Counts
+	v := cmp.Or(r.Verdict, &drill.Verdict{}) // a drill without load has none
+	c := v.Counts
 	out := ReportJSON{
 		OK: r.OK, Incomplete: cli.Optional(r.Incomplete), Seed: r.Seed, Started: r.Started.UTC().Format(time.RFC3339Nano), DurationMS: inMillis(r.Duration),
 		Counts:    drillCountsJSON{c.Operations, c.Instances, c.Acknowledged, c.Refused, c.Unknown, c.Unresolved, c.Retries},
 		P50Millis: inMillis(r.Latency.P50), P99Millis: inMillis(r.Latency.P99), MaxMillis: inMillis(r.Latency.Worst),
 		Faults: []drillFaultJSON{}, Outages: []drillOutageJSON{}, Violations: []drillViolationJSON{},
-		Checks: r.Checks, Linearized: r.Linearized, Undecided: r.Undecided,
+		Checks: r.Checks, Linearized: v.Linearized, Undecided: v.Undecided,
 	}
 	if g := r.Growth; g != nil {
 		out.Splits = &drillSplitsJSON{g.From, g.To, r.Moved}
@@ -139,8 +141,8 @@ func drillReport(r *drill.Report) ReportJSON {
 	for _, u := range r.Unavailability {
 		out.Outages = append(out.Outages, drillOutageJSON{string(u.Kind), u.Rounds, inMillis(u.Median), inMillis(u.P90), inMillis(u.P99), inMillis(u.Worst)})
 	}
-	for _, v := range r.Violations {
-		out.Violations = append(out.Violations, drillViolationJSON{v.Check, cli.Optional(v.Instance), v.Detail})
+	for _, one := range v.Violations {
+		out.Violations = append(out.Violations, drillViolationJSON{one.Check, cli.Optional(one.Instance), one.Detail})
 	}
 	return out
 }

@@ -1,0 +1,4 @@
+name: payment
+model: specification
+transitions:
+  - {from: open, action: charge, to: charged}
