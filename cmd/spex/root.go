@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,12 +24,9 @@ import (
 	"github.com/spexio/spex/cmd/spex/notify"
 )
 
-const rootLong = `Spex checks, while systems run, whether they behave like their specification.
-
-A specification is a labelled transition system. Applications report what their
-workflow instances do; Spex records every step durably, derives an implementation
-model per specification, and judges every step that the model does not know by
-branching bisimilarity against the specification.
+const rootLong = `Spex checks that running systems follow their specification. Your services report each
+step of an order, a claim or a device. Spex stores the step, checks it, and explains every
+deviation. It can also watch the tables of PostgreSQL, or check an exported event log.
 
 Results go to stdout, logs and progress to stderr. The exit status is 0 for
 success, 1 when the result is "no" (not equivalent, or deviations with
@@ -38,6 +36,29 @@ so, and a second signal ends it at once.
 
 A cluster that runs with --auth on requires a token: name its file in SPEX_TOKEN_FILE.`
 
+const rootExample = `  spex dev --demo                          # a shop with bugs; go on in another terminal
+  spex instance init order order-17        # an order begins
+  spex instance transition order-17 ship   # forbidden: nobody has paid
+  spex deviations                          # what is wrong, and how often`
+
+// otherWords are what people type for a command, by its path. They only lead to a hint, and run nothing.
+var otherWords = map[string]string{
+	"dev":                 "demo start run up",
+	"deviations":          "violations findings errors",
+	"watch":               "tail follow",
+	"spec apply":          "create add update",
+	"spec lint":           "check validate verify",
+	"spec get":            "show describe",
+	"spec list":           "ls",
+	"spec delete":         "remove rm",
+	"instance init":       "create new begin",
+	"instance transition": "step report send",
+	"instance get":        "show describe history",
+	"instance list":       "ls search find",
+	"instance delete":     "remove rm",
+	"cluster status":      "health nodes",
+}
+
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, a *cli.App, args []string) int {
 	return a.Execute(ctx, newRootCommand(a), args)
@@ -46,10 +67,15 @@ func run(ctx context.Context, a *cli.App, args []string) int {
 // newRootCommand builds the command tree for one run of a.
 func newRootCommand(a *cli.App) *cobra.Command {
 	root := cli.GroupCommand(&cobra.Command{
-		Use:   "spex COMMAND",
-		Short: "Check running systems against their specification",
-		Long:  rootLong,
+		Use:     "spex COMMAND",
+		Short:   "Check running systems against their specification",
+		Long:    rootLong,
+		Example: rootExample,
 	}, commands(a)...)
+	for path, words := range otherWords {
+		c, _, _ := root.Find(strings.Fields(path))
+		c.SuggestFor = strings.Fields(words)
+	}
 	root.Version = buildVersion().Version
 	root.SetVersionTemplate("spex {{.Version}}\n")
 	root.SilenceErrors = true
@@ -59,10 +85,12 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	a.AddFlags(root)
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
-		cli.CommandGroup{Title: "Check a running system", Names: "attach spec namespaces instance model deviations watch ingest replay refused"},
-		cli.CommandGroup{Title: "Check files, without a server", Names: "check diff log lts"},
-		cli.CommandGroup{Title: "Run a cluster", Names: "dev server cluster cert token changes notify backup restore recover"},
-		cli.CommandGroup{Title: "Measure and test a cluster", Names: "bench drill"})
+		cli.CommandGroup{Title: "Start with these commands", Names: "dev spec/apply instance/transition deviations log/check"},
+		cli.CommandGroup{Title: "Check a running system", Names: "spec instance watch attach ingest replay refused namespaces"},
+		cli.CommandGroup{Title: "Check files, without a server", Names: "log diff lts"},
+		cli.CommandGroup{Title: "Run a cluster", Names: "server cluster cert token changes notify backup restore recover"},
+		cli.CommandGroup{Title: "Test under faults and load", Names: "drill bench"},
+		cli.CommandGroup{Title: "Learn what a system does, if its states are not those of the specification", Names: "model check"})
 	return root
 }
 

@@ -98,7 +98,7 @@ func (a *App) AddFlags(cmd *cobra.Command) {
 	f.StringArrayVar(&a.Options.addrs, "addr", nil,
 		"`host:port` of a server, repeatable (env SPEX_ADDR, comma separated; default "+DefaultAddr+")")
 	f.StringVar(&a.Options.namespace, "namespace", "",
-		"namespace of instances, specifications and models (env SPEX_NAMESPACE; default "+defaultNamespace+")")
+		"namespace of instances and specifications (env SPEX_NAMESPACE; default "+defaultNamespace+")")
 	a.Options.Timeout = defaultTimeout
 	f.Var((*Duration)(&a.Options.Timeout), "timeout", "time limit of one request, retries included")
 	a.tlsFlags(f)

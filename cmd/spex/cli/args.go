@@ -12,7 +12,6 @@ func GroupCommand(cmd *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	cmd.AddCommand(subs...)
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.DisableFlagsInUseLine = true
-	cmd.SuggestionsMinimumDistance = 2
 	cmd.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			if !c.HasParent() {
@@ -20,12 +19,15 @@ func GroupCommand(cmd *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 			}
 			return Usagef("%s needs a command: one of %s", c.CommandPath(), strings.Join(visibleNames(c), ", "))
 		}
-		hint := "one of " + strings.Join(visibleNames(c), ", ")
-		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-			hint = "did you mean " + strings.Join(near, " or ") + "?"
-		}
-		return Usagef("unknown command %q for %q: %s", args[0], c.CommandPath(), hint)
+		return unknownCommand(c, args)
 	}
+	// In "spex status --wait" the command is wrong, not the flag. The commands below inherit this function.
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if words := c.Flags().Args(); c == cmd && len(words) > 0 {
+			return unknownCommand(c, words)
+		}
+		return err
+	})
 	return cmd
 }
 
