@@ -54,7 +54,7 @@ func TestNearMissNamesTheCommand(t *testing.T) {
 		"deviation":                     "did you mean 'spex deviations' or 'spex model deviation'?",
 		"Dev":                           "did you mean 'spex dev'?",
 		"log xyzzy":                     "one of check, info",
-		"doc":                           "one of attach, ", // a hidden command is no hint
+		"docss":                         "one of attach, ", // a hidden command is no hint
 		"--wait":                        "unknown flag: --wait",
 		"spec apply a.yaml --wait":      "unknown flag: --wait",
 		"deviations 3f2a91c07e --wait":  "unknown flag: --wait",

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -23,9 +22,7 @@ func TestADeviationLeadsToAllAcceptancesInTheFile(t *testing.T) {
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", file)
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "door", "d")
 	sh.run(t, "instance", "transition", "d", "kick", "wide")
-	id := regexp.MustCompile(`\b[0-9a-f]{10}\b`).FindString(sh.mustRun(t, cli.ExitOK, "deviations"))
-	_, advice, _ := strings.Cut(sh.mustRun(t, cli.ExitOK, "deviations", id), "if the step is right: spex ")
-	sh.mustRun(t, cli.ExitOK, fields(strings.ReplaceAll(strings.TrimSpace(advice), `"`, "'"))...)
+	sh.mustRun(t, cli.ExitOK, "model", "accept", "door", "shut --[kick]-> wide", "--force", "--owner", "me", "--reason", "fine")
 	for batch := range 5 { // with the first one, more than a page
 		args := []string{"model", "accept", "door", "--force", "--owner", "me", "--reason", "fine"}
 		for i := range 100 {

@@ -69,7 +69,7 @@ function drawn(g, here, violated) {
   const lines = g.lines.map(l => {
     const mark = markAt(l, l.actions);
     const line = svg(`path.${mark}${l.plain ? '.plain' : ''}`, { d: path(l.points), 'marker-end': `url(#tip-${mark})` },
-      mark === 'broken' ? svg('title', null, `Violated: ${visible([...new Set(l.actions.flatMap(a => rulesOf(l, a)))].join(', '))}`) : null);
+      mark === 'broken' ? svg('title', null, `Deviates from: ${visible([...new Set(l.actions.flatMap(a => rulesOf(l, a)))].join(', '))}`) : null);
     widths.push([line, l]);
     line.style.strokeWidth = thickness(weightOf(l), most);
     return line;
@@ -186,4 +186,4 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   return frame;
 }
 
-export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action is violated'), h('span.unknown', '◇ unclear or new'));
+export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action is broken or overdue'), h('span.unknown', '◇ unclear or new'));

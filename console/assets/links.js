@@ -37,7 +37,7 @@ const some = list => list.length === 1 ? ['The linked instance ', h('a', { href:
 export function aboutLinks(list) {
   const violating = list.filter(wrong), open = list.filter(unsure);
   const say = (look, which, one, many) => [' ', h('br'), mark(look, [some(which), which.length === 1 ? one : many], null)];
-  if (violating.length) return say('violates', violating, ' has a violation.', ' have violations.');
+  if (violating.length) return say('violates', violating, ' has a deviation.', ' have deviations.');
   return open.length ? say('unknown', open, ' is not known to be ok.', ' are not known to be ok.') : null;
 }
 
@@ -45,7 +45,7 @@ function result({ instance: i, gone, problem }) {
   if (gone) return h('span.quiet', null, `gone: it was pruned or deleted, or has not begun${settings.token ? ', or your token may not read it' : ''}`);
   if (!i) return h('span.mark.unknown', null, 'not read', problem ? [': ', name(problem)] : null);
   const found = findingsOf(i);
-  return found.length ? found : h('span.quiet', null, 'no findings');
+  return found.length ? found : h('span.quiet', null, 'no deviations');
 }
 
 // linksOf lists the linked instances, those with violations first.
@@ -53,7 +53,7 @@ export function linksOf(list, more, { path, query }) {
   if (!list.length) return null;
   const asked = list.filter((one, n) => query.links || n < first), rest = list.length - asked.length;
   return h('section.links', { 'data-key': 'links' }, h('h2', null, 'Linked instances'),
-    table([['Instance'], ['Specification'], ['State'], ['Findings']], [...asked.filter(wrong), ...asked.filter(one => !wrong(one))].map(one => ({
+    table([['Instance'], ['Specification'], ['State'], ['Deviations']], [...asked.filter(wrong), ...asked.filter(one => !wrong(one))].map(one => ({
       key: one.id, class: wrong(one) ? 'odd' : '',
       cells: [one.gone ? name(one.id) : h('a.main', { href: instanceLink(one.id) }, name(one.id)),
         one.instance?.spec ? h('a', { href: specLink(one.instance.spec) }, name(one.instance.spec)) : '', name(one.instance?.state || ''), result(one)],

@@ -13,7 +13,7 @@ export const wordOf = f => f.withdrawn ? 'withdrawn' : f.kind.replace(/^REPORT_K
 
 const looks = {
   broken: ['violates', 'A step did not fulfil the rule'], overdue: ['violates', 'An expected step did not come in time'],
-  unchecked: ['unknown', 'The rule could not be checked. That is neither a pass nor a violation'],
+  unchecked: ['unknown', 'The rule could not be checked. That is neither a pass nor a deviation'],
   timeout: ['violates', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'The step had happened in time, or in a gap of its source'],
 };
 export const styleOfWord = word => looks[word]?.[0] || '';

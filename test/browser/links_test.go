@@ -51,7 +51,7 @@ func TestSeveralTables(t *testing.T) {
 	holds(t, ctx, "the position is folded away", `!document.querySelector('main').innerText.includes('7723474682152834029') && document.querySelector('main').textContent.includes('7723474682152834029')`)
 
 	send("payment-7", amount("refund", "60"))
-	do("the open page learns of the violation", saying(`section[@class="headline violates"]`, "The linked instance payment-7 has a violation."))
+	do("the open page learns of the violation", saying(`section[@class="headline violates"]`, "The linked instance payment-7 has a deviation."))
 	holds(t, ctx, "not all is said to be well", `document.querySelector('.headline p').textContent.startsWith('Its own steps are ok.')`)
 	holds(t, ctx, "its row is the first", `/payment-7.*payment.*settled.*broken: covered/.test(document.querySelector('.links tbody tr').textContent)`)
 	do("to the payment", chromedp.Click(".links a.main"), chromedp.WaitVisible(`//h1[.="payment-7"]`), saying("main", "60 + 60 <= 60 is false"))
@@ -71,7 +71,7 @@ func TestSeveralTables(t *testing.T) {
 	send("order-9", object{"spec": "order", "begins": true, "links": many})
 	open(n.console+"#/instances/order-9", "payment-7 is not known to be ok")
 	holds(t, ctx, "the oldest link is not requested", `!performance.getEntriesByType('resource').some(r => r.name.endsWith('payment-7'))`)
-	do("until somebody asks", chromedp.Click(`//a[.="Read 1 older link"]`), saying("main", "payment-7 has a violation"))
+	do("until somebody asks", chromedp.Click(`//a[.="Read 1 older link"]`), saying("main", "payment-7 has a deviation"))
 
 	send("payment-1", object{"spec": "payment", "snapshot": true, "to_state": "settled", "past": object{
 		"actions": []string{"settle", "refund"}, "steps": []object{amount("settle", "60"), amount("refund", "60"), amount("refund", "60")},

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -181,12 +182,57 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-// TestDemoNotifiesOfABugThatIsBack: the demo repeats its bugs, so one that is marked as fixed comes back.
+// TestDemoTellsItsStory: by itself, the demo shows a rule, a deadline, and a bug that comes back. Then the example of the help runs on it.
+func TestDemoTellsItsStory(t *testing.T) {
+	addr, told := freePorts(t, 1)[0], make(chan string, 1)
+	story := []string{`breaks rule "refunds-covered"`, "paid --[pay]-> paid  fixed", "paid --[pay]-> paid  back"}
+	overdue := false
+	cmd := exec.Command(binary, "dev", "--demo", "--demo-for", "2m", "--nodes", "1", "--listen", addr, "--http-listen", "")
+	dev := launch.StartFor(t, cmd, launch.Options{Line: func(line string) {
+		overdue = overdue || strings.Contains(line, `overdue by rule "ship-or-refund"`)
+		if len(story) > 0 && strings.Contains(line, story[0]) {
+			story = story[1:]
+		}
+		if len(story) == 0 && overdue {
+			offer(told)(line)
+		}
+	}})
+	select {
+	case <-told:
+	case <-dev.Done():
+		t.Fatalf("the demo ended with %v; it has not shown %q, and a missed deadline: %v", dev.State(), story, overdue)
+	}
+	spex := func(status int, args ...string) string {
+		t.Helper()
+		r := startCommand(t, binary, os.Environ(), append(args, "--addr", addr)...).wait()
+		if r.code != status {
+			t.Fatalf("%v: exit status %d\n%s", args, r.code, r.stderr)
+		}
+		return r.stdout
+	}
+	if rows := strings.Split(spex(0, "deviations"), "\n"); !regexp.MustCompile(`paid --\[pay\]-> paid +\w+ +back `).MatchString(rows[1]) {
+		t.Errorf("the bug that is back does not stand first: %s", rows[1])
+	}
+	examples := regexp.MustCompile(`(?m)^  spex (.*?) +# (.*)`).FindAllStringSubmatch(spex(0, "--help"), -1)
+	if len(examples) != 4 || examples[0][1] != "dev --demo" {
+		t.Fatalf("the example of the help is %q", examples)
+	}
+	for _, example := range examples[1:] {
+		status := 0
+		if strings.HasPrefix(example[2], "forbidden") {
+			status = 1
+		}
+		spex(status, strings.Fields(example[1])...)
+	}
+	stopWell(t, dev, syscall.SIGINT)
+}
+
+// TestDemoNotifiesOfABugThatIsBack: the demo repeats its bugs, so one that a user marks as fixed comes back: the unpaid shipment.
 func TestDemoNotifiesOfABugThatIsBack(t *testing.T) {
 	back := make(chan string, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var event struct{ Data format.Message }
-		if err := json.NewDecoder(r.Body).Decode(&event); err == nil && event.Data.Back {
+		if err := json.NewDecoder(r.Body).Decode(&event); err == nil && event.Data.Back && strings.Contains(event.Data.Title, "ship") {
 			offer(back)(event.Data.Deviation + " " + event.Data.Title)
 		}
 	}))

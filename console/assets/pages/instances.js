@@ -67,7 +67,7 @@ export function view(data, { query }) {
   const flags = [query.spec && `--spec ${quoted(query.spec)}`, query.state && `--state ${quoted(query.state)}`, where(query) && `--where ${quoted(where(query))}`, query.waits && '--stuck 1h'].filter(Boolean).join(' ');
   const other = h('a', { href: link(['instances'], { ...query, by: byID ? '' : 'id', after: '' }) }, byID ? 'Those with the newest steps first' : 'By identifier');
   return h('div', null, headline('', 'Instances', [byID ? 'By identifier. ' : 'Those with the newest steps first. ', other]),
-    h('div.filters', null, specs.map(s => filter(query, null, s.name, 'spec', s.name)), flag('Took a deviating step', 'off'), flag('Violated a rule', 'rules'), flag('Overdue', 'overdue'), flag('Waits for more than an hour', 'waits'),
+    h('div.filters', null, specs.map(s => filter(query, null, s.name, 'spec', s.name)), flag('Took a deviating step', 'off'), flag('Broke a rule or deadline', 'rules'), flag('Overdue', 'overdue'), flag('Waits for more than an hour', 'waits'),
       query.q ? filter(query, null, `…${query.q}…`, 'q', query.q) : null),
     stateFilters(query, counts),
     h('form.expression', { onsubmit: e => { e.preventDefault(); location.hash = link(['instances'], { ...query, after: '', where: expression.value }).slice(1); } }, expression, h('button', null, 'Filter')),

@@ -19,13 +19,14 @@ import (
 const conformanceHelp = `Spex records every step, and shows its conformance:
 
   ok         the specification allows the step, or somebody has accepted it
-  new        the specification allows it, and the sealed model did not have it
   forbidden  the specification does not allow it, or it breaks a rule
-  unclear    a learned model is not enough to tell
   pending    it is held, or not judged yet
 
 The exit status is 1 when on_error of the specification rejects the step. By default it
-rejects forbidden steps only, and while the model learns only those that break a rule.`
+rejects forbidden steps only.
+
+Without the line "model: specification", a step can also be new (allowed, but not learned)
+or unclear, and during learning only a broken rule is rejected: see docs/models.md.`
 
 // NewCommand returns the command spex instance.
 func NewCommand(a *cli.App) *cobra.Command {

@@ -16,7 +16,7 @@ func newInstanceMockCommand(a *cli.App) *cobra.Command {
 		Short: "Put an instance straight into a state, for tests",
 		Long: `Put an instance straight into a state, for tests of programs that continue from there.
 
-Spex checks nothing, no model learns from it, and the history begins empty. If there is
+Spex checks nothing, learns nothing from it, and the history begins empty. If there is
 an instance with the ID, it is overwritten together with its history. For a real instance
 that is already under way, use spex instance adopt.`,
 		Example: "  spex instance mock order order-17 paid",

@@ -141,7 +141,7 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 		l.Add("expects", e.cell())
 	}
 	if i.Awaiting > 0 {
-		l.Add("awaiting", cli.Cell{Text: cli.Plural(i.Awaiting, "verdict"), Style: cli.Warn})
+		l.Add("awaiting", cli.Cell{Text: "the check of " + cli.Plural(i.Awaiting, "step"), Style: cli.Warn})
 	}
 	for _, key := range slices.Sorted(maps.Keys(i.Meta)) {
 		l.Add("meta "+key, i.Meta[key])
@@ -200,7 +200,7 @@ func instanceNote(i InstanceJSON) cli.Cell {
 		notes = append(notes, "off the model")
 	}
 	if i.Awaiting > 0 {
-		notes = append(notes, cli.Plural(i.Awaiting, "verdict")+" awaited")
+		notes = append(notes, cli.Plural(i.Awaiting, "step")+" not judged yet")
 	}
 	if i.Held > 0 {
 		note := cli.Plural(i.Held, "step") + " held since " + cli.ShowSecond(time.Time(i.HeldSince))

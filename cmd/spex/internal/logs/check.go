@@ -49,12 +49,13 @@ func newLogCheckCommand(a *cli.App) *cobra.Command {
 is needed, and the results are those of 'spex replay' in an empty cluster.
 
 The summary counts the cases that conform, and has each kind of deviation with one example.
---out writes all findings. A deviation that another order of equal times avoids is marked.
+--out writes every deviation, and what was not checked. A deviation that another order of
+equal times avoids is marked.
 
 The exit status is 1 if a step is forbidden, a rule is broken or overdue, or for a timeout
 that on_error rejects. It is 3 if an event could not be checked.
 ` + stepsHelp + "\n" + logfile.Help,
-		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out findings.csv --draw order.svg",
+		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg",
 		Args:    cli.ExactArgs("LOG", "SPEC.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.run(cmd, a, args[0], args[1])
@@ -62,7 +63,7 @@ that on_error rejects. It is 3 if an event could not be checked.
 	}
 	c.register(cmd)
 	cmd.Flags().BoolVar(&c.unchecked, "fail-on-unchecked", false, "exit with status 1 if a rule was unchecked, or never ran")
-	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each finding")
+	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each deviation, and for what was not checked")
 	cmd.Flags().StringVar(&c.picture, "draw", "", "SVG `file` with the graph, its traffic and the forbidden steps")
 	return cmd
 }
@@ -199,7 +200,7 @@ func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error)
 func (c *logCheck) progress(log *eventlog.Log) string {
 	line := "reading"
 	if n := c.cases.Load(); n > 0 {
-		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "case"), cli.Plural(c.findings.Load(), "finding"))
+		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "case"), cli.Plural(c.findings.Load(), "problem"))
 	}
 	if done, total := log.Progress(); done < total {
 		return cli.ProgressBar(done, total) + " " + line

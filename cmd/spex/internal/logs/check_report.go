@@ -147,23 +147,33 @@ func joinCounts(counts ...count) string {
 
 // drawFindingGroups writes the most frequent kinds of findings. unit is what a line of the file is called.
 func drawFindingGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, unit string) {
-	const most = 20 // of the deviations, and of what was not checked
-	if len(l.Findings) == 0 {
-		return
-	}
 	if unit != "row" {
 		unit = "line"
 	}
-	t := cli.NewTable("FINDING", "COUNT", "CASES", "EXAMPLE")
+	hidden := l.OtherFindings
+	hidden += drawGroups(w, p, l.Findings, true, unit)
+	hidden += drawGroups(w, p, l.Findings, false, unit)
+	if hidden > 0 {
+		cli.Printf(w, "... and %d of other kinds; --out writes all\n", hidden)
+	}
+}
+
+// drawGroups writes the table of the deviations, or that of what was not checked. It returns how many findings had no room.
+func drawGroups(w io.Writer, p cli.Painter, groups []findingGroupJSON, deviates bool, unit string) (hidden int64) {
+	const most = 20
+	heading, style := "NOT CHECKED", cli.Warn
+	if deviates {
+		heading, style = "DEVIATION", cli.Bad
+	}
+	t, shown := cli.NewTable(heading, "COUNT", "CASES", "EXAMPLE"), 0
 	t.Fit = p.Width
-	shown, hidden := map[bool]int{}, l.OtherFindings
-	for _, g := range l.Findings {
-		deviates, style := logcheck.Kind(g.Finding).Deviates(), cli.Warn
-		if shown[deviates]++; shown[deviates] > most {
+	for _, g := range groups {
+		if logcheck.Kind(g.Finding).Deviates() != deviates {
+			continue
+		}
+		if shown++; shown > most {
 			hidden += g.Count + g.Consequences
 			continue
-		} else if deviates {
-			style = cli.Bad
 		}
 		t.Row(cli.Cell{Text: g.title(), Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
 		t.Note(g.Reason)
@@ -174,11 +184,11 @@ func drawFindingGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, unit string)
 			t.Note(fmt.Sprintf("Depends on the order of equal times: %d of %d.", g.DependsOnOrder, g.Count))
 		}
 	}
-	cli.Println(w, "")
-	t.Write(w, p)
-	if hidden > 0 {
-		cli.Printf(w, "... and %s of other kinds; --out writes all\n", cli.Plural(hidden, "finding"))
+	if shown > 0 {
+		cli.Println(w, "")
+		t.Write(w, p)
 	}
+	return hidden
 }
 
 // title names a kind of finding.

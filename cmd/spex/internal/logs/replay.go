@@ -205,7 +205,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	case out.Errors > 0:
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.gates.Any() && out.Conformance.Pending > 0:
-		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
+		return cli.AnswerNo("%s not judged yet: run the command again, or with another --prefix if the results are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
 	case f.gates.Any() && r.unjudged > 0:
 		return cli.AnswerNo("%s", older)
 	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:

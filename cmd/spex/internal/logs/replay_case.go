@@ -133,7 +133,7 @@ func (r *replayer) readFindings(ctx context.Context, id string) error {
 	if err := r.findings.read(ctx, r.client, id); errors.Is(err, client.ErrInstanceNotFound) {
 		r.gone.Add(1)
 	} else if err != nil {
-		return fmt.Errorf("case %q: read its findings: %w", id, err)
+		return fmt.Errorf("case %q: read the results of its rules: %w", id, err)
 	}
 	return nil
 }

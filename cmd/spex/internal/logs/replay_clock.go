@@ -87,7 +87,7 @@ func (c *logClock) note(a *cli.App, more string) {
 	switch latest := c.latest(); {
 	case !latest.After(c.end):
 	case c.given:
-		a.Warnf("the log has events after --until, up to %s: deadlines in between may be missed without a finding", cli.ShowSecond(latest))
+		a.Warnf("the log has events after --until, up to %s: deadlines in between may be missed unnoticed", cli.ShowSecond(latest))
 	default:
 		a.Warnf("the end of the log was not known when its first cases were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
 			latest.UTC().Format(time.RFC3339Nano))

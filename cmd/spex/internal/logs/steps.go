@@ -104,7 +104,7 @@ func noteTies(a *cli.App, cases int64, log *eventlog.Log) {
 // noteRepeats warns of rows that repeat a state, if they may have been steps.
 func noteRepeats(a *cli.App, reading *logcheck.Reading, r logcheck.Repeats) {
 	if r.Doubtful > 0 {
-		a.Warnf("a row that repeats the state is no step, which may hide findings in %s, first in %s: if such rows are steps, export their actions too, and name that column with --activity",
+		a.Warnf("a row that repeats the state is no step, which may hide deviations in %s, first in %s: if such rows are steps, export their actions too, and name that column with --activity",
 			cli.Plural(r.Doubtful, "row"), reading.Doubt(r))
 	}
 }

@@ -140,6 +140,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
 		if one && len(list) > 0 {
 			drawDeviation(w, p, resp.GetList()[0], resp)
+			adviseOnStep(ctx, w, c, resp.GetList()[0])
 		} else {
 			view.DrawDeviations(w, p, resp, f.spec == "")
 		}

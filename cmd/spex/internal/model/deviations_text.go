@@ -2,14 +2,17 @@ package model
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -38,14 +41,25 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 	if d.GetSpec() != "" {
 		cli.Printf(w, "\nto list instances: spex instance list --spec %s --where %s\n", view.ShellWord(d.GetSpec()), view.ShellWord(d.GetWhere()))
 	}
-	if t := d.GetTransition(); d.GetKind() == triage.Step && t != nil && d.GetState() != triage.Fixed {
-		force := ""
-		if d.GetConformance() == conformance.Forbidden {
-			force = " --force"
-		}
-		cli.Printf(w, "if the step is right: spex model accept %s %s%s --owner OWNER --reason REASON\n",
-			view.ShellWord(d.GetSpec()), view.ShellWord(view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())), force)
+}
+
+// adviseOnStep says how to allow a deviating step. Who has no learned model changes the specification.
+func adviseOnStep(ctx context.Context, w io.Writer, c *client.Client, d *spexv1.DeviationInfo) {
+	t := d.GetTransition()
+	if d.GetKind() != triage.Step || t == nil || d.GetState() == triage.Fixed {
+		return
 	}
+	force := ""
+	if d.GetConformance() == conformance.Forbidden {
+		// Accepting works for every specification, so it is also the advice if this one cannot be read.
+		if s, _, err := c.GetSpecification(ctx, d.GetSpec(), 0); err == nil && s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
+			cli.Println(w, "if the step is right: add it to the specification, and run 'spex spec apply'")
+			return
+		}
+		force = " --force"
+	}
+	cli.Printf(w, "if the step is right: spex model accept %s %s%s --owner OWNER --reason REASON\n",
+		view.ShellWord(d.GetSpec()), view.ShellWord(view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())), force)
 }
 
 // sparkline draws counts as bars. Only 0 has none.

@@ -56,8 +56,9 @@ func NewDevCommand(a *cli.App, version string) *cobra.Command {
 
 Nothing is simplified: the nodes gossip, elect leaders, replicate, and store on
 disk. Without --data-dir the data is in a temporary directory that is removed
-at the end. --demo also runs a small order workflow that now and then violates
-its specification.`,
+at the end. --demo also runs a shop with bugs. Within its first minute it shows
+forbidden steps, a broken rule, a missed deadline, and a bug that comes back
+after it was marked as fixed.`,
 		Example: "  spex dev --demo",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -61,6 +62,12 @@ var (
 	}
 )
 
+// The demo counts in orders. A round has each bug once, and demoPaysTwice is the order with the second one.
+const (
+	demoRound     = 25
+	demoPaysTwice = 6
+)
+
 // runDemo runs orders until ctx ends, some of them with a bug.
 func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *client.TLSFiles) error {
 	var addrs []string
@@ -75,16 +82,19 @@ func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *cli
 	if _, err := c.ApplyYAML(ctx, "order.yaml", []byte(demoSpec)); err != nil {
 		return err
 	}
-	cli.Printf(a.Stdout, "\ndemo: orders run, one in five with a bug; what violates the specification \"order\" is printed here\n\n")
+	cli.Printf(a.Stdout, "\ndemo: orders run, one in five with a bug; every deviation from the specification \"order\" is printed here\n\n")
 	printNextCommands(a, addrs[0])
 	overdue, stop := watchOverdue(ctx, c)
 	defer stop()
 	for i := 0; ctx.Err() == nil; i++ {
 		run := demoRuns[rand.N(len(demoRuns))]
-		if i%5 == 1 {
+		if i%5 == 1 && i != demoPaysTwice+demoRound {
 			run = demoBugs[i/5%len(demoBugs)]
 		}
 		if err := demoOrder(ctx, a, c, run); err != nil {
+			return err
+		}
+		if err := demoRelease(ctx, a, c, i); err != nil {
 			return err
 		}
 		timer := time.NewTimer(300 * time.Millisecond)
@@ -95,6 +105,39 @@ func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *cli
 		case <-ctx.Done():
 			timer.Stop()
 		}
+	}
+	return nil
+}
+
+// demoRelease tells the story of a bug that comes back, after the order with this number. The shop marks the double payment
+// as fixed after the first round. The second round lacks it, and the third has it again. A decision of the user stays.
+func demoRelease(ctx context.Context, a *cli.App, c *client.Client, order int) error {
+	fixes := order == demoRound
+	if !fixes && order != demoPaysTwice+2*demoRound {
+		return nil
+	}
+	resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: "order", Kinds: []string{triage.Step}})
+	if err != nil {
+		return err
+	}
+	for _, d := range resp.GetList() {
+		if t := d.GetTransition(); t.GetFrom() != "paid" || t.GetAction() != "pay" || t.GetTo() != "paid" {
+			continue
+		}
+		var what string
+		switch state := d.GetState(); {
+		case fixes && (state == triage.Open || state == triage.Back):
+			mark := &spexv1.MarkDeviationsRequest{Ids: []string{d.GetId()}, State: triage.Fixed, Owner: "shop team", Note: "release 2.4"}
+			if _, err := c.MarkDeviations(ctx, mark); err != nil {
+				return err
+			}
+			what = "fixed\n          The shop team believes that release 2.4 ends the double payments: spex deviations mark fixed " + d.GetId()
+		case !fixes && state == triage.Back:
+			what = "back\n          It has happened again after it was marked as fixed, and now stands first in 'spex deviations'."
+		default:
+			continue
+		}
+		cli.Printf(a.Stdout, "%s  deviation %s  paid --[pay]-> paid  %s\n", a.Now().Format("15:04:05"), d.GetId(), cli.Painted(what))
 	}
 	return nil
 }
@@ -156,8 +199,8 @@ func printNextCommands(a *cli.App, addr string) {
 		cli.Printf(a.Stdout, "  export SPEX_ADDR=%s\n", addr)
 	}
 	for _, line := range [][2]string{
-		{"spex deviations", "what deviated or violated a rule, and how often"},
-		{"spex model get order", "how often each step happened"},
+		{"spex deviations", "what is wrong, and how often"},
+		{"spex spec get order", "the specification with its rules"},
 		{"spex instance list --limit 5", "some orders"},
 		{"spex instance get ID", "one order with its history"},
 		{"spex cluster status", "nodes, shards, leaders, lag"},

@@ -90,7 +90,7 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 	}
 	notes = append(notes, ShowArrival(TimeJSON(d.GetLastEventTime()), TimeJSON(d.GetLastTime())))
 	if n := d.GetWithdrawn(); n > 0 {
-		notes = append(notes, "not counted: "+cli.Plural(n, "withdrawn finding"))
+		notes = append(notes, fmt.Sprintf("not counted: %d withdrawn", n))
 	}
 	for _, c := range resp.GetChecked() {
 		if c.GetSpec() == d.GetSpec() && d.GetSpecVersion() != 0 && c.GetSpecVersion() != d.GetSpecVersion() {

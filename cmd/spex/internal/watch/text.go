@@ -89,6 +89,8 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 		what, style = fmt.Sprintf("still in %s, due %s", e.State, cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
 		what, style = e.describeStep(), cli.Bad
+	case e.Mode != nil && *e.Mode == "sealed" && e.ModeRevision == 1: // nothing was learned, as with model: specification
+		e.Kind, what = "checking", fmt.Sprintf("version %d", e.SpecVersion)
 	case e.Mode != nil:
 		what = fmt.Sprintf("version %d is %s, revision %d", e.SpecVersion, *e.Mode, e.ModeRevision)
 	case e.State != "":

@@ -18,8 +18,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-const watchLong = `Stream the reports of all shards while things happen: deviations, timeouts, lost steps,
-findings of rules, prunes, and changes in the life of instances and models. A step is shown
+const watchLong = `Stream the reports of all shards while things happen: forbidden steps, broken rules, missed
+deadlines, timeouts, lost steps, and instances that begin or are removed. A step is shown
 with its event time, its conformance, the explanation and its data. A report "withdrawn"
 takes back a timeout or an overdue rule: the step arrived late, but happened in time.
 
@@ -29,9 +29,8 @@ every report is one line with a cursor, and --from CURSOR continues after that r
 also in a later run. If the cluster dropped reports before the watch could read them,
 the watch reports a gap.
 
-The text has one line for a step, even if it is reported both as a deviation and as a
-run_violation. It has one line for a change of a model, with its revision, when the first
-shard adopts it; 'spex model history' shows what changed. -o json has every report.
+The text has one line for a step, even if it has several reports, and one line for a change
+that every shard reports, such as a new version. -o json has every report.
 
 The watch ends with an interrupt, or after --limit reports.`
 

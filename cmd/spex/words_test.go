@@ -1,0 +1,64 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+var deviationIDs = regexp.MustCompile(`\b[0-9a-f]{10}\b`)
+
+// A user of "model: specification" reads one noun for what is wrong, and nothing of learned models.
+func TestSimpleProductHasOneWordForWrong(t *testing.T) {
+	foreign := regexp.MustCompile(`(?i)model|seal|verdict|violat|finding|bisimil`)
+	literals := strings.NewReplacer("model: specification", "", "docs/models.md", "", "off_model", "", "run_violation", "", "pruned, model_mode", "")
+	sh := newShell(startServer(t))
+	read := func(line string, status int) string {
+		t.Helper()
+		text := sh.mustRun(t, status, strings.Fields(line)...)
+		if word := foreign.FindString(literals.Replace(text + sh.stderr.String())); word != "" {
+			t.Errorf("spex %s says %q:\n%s%s", line, word, text, &sh.stderr)
+		}
+		return text
+	}
+	for _, command := range []string{"dev", "spec apply", "instance init", "instance transition", "instance get", "instance list", "deviations", "deviations mark", "watch", "log check"} {
+		read(command+" --help", cli.ExitOK)
+	}
+	read("spec apply ../../docs/examples/sale.yaml", cli.ExitOK)
+	read("instance init sale s", cli.ExitOK)
+	read("instance transition s pay --data amount=100", cli.ExitOK)
+	read("instance transition s refund --data amount=120", cli.ExitNo)
+	read("instance transition s pay", cli.ExitNo)
+	read("instance get s", cli.ExitOK)
+	read("instance list", cli.ExitOK)
+	read("watch --from oldest --limit 4", cli.ExitOK)
+	read("log check ../../docs/examples/history.csv ../../docs/examples/order.yaml", cli.ExitNo)
+	var details string
+	for _, id := range deviationIDs.FindAllString(read("deviations", cli.ExitOK), -1) {
+		details += read("deviations "+id, cli.ExitOK)
+	}
+	if strings.Count(details, "if the step is right: add it to the specification") != 1 {
+		t.Errorf("want advice for the forbidden step, and none for the rule:\n%s", details)
+	}
+}
+
+func TestAdviceForALearnedModelRunsAsPrinted(t *testing.T) {
+	sh, file := newShell(startServer(t)), filepath.Join(t.TempDir(), "door.yaml")
+	if err := os.WriteFile(file, []byte("name: door\nmodel: learned\ntransitions:\n  - [shut, open, wide]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", file)
+	for _, line := range []string{"instance init door d", "instance transition d open wide", "model seal door"} {
+		sh.mustRun(t, cli.ExitOK, strings.Fields(line)...)
+	}
+	sh.mustRun(t, cli.ExitNo, "instance", "transition", "d", "kick", "wide")
+	id := deviationIDs.FindString(sh.mustRun(t, cli.ExitOK, "deviations"))
+	_, advice, _ := strings.Cut(sh.mustRun(t, cli.ExitOK, "deviations", id), "if the step is right: spex ")
+	if out := sh.mustRun(t, cli.ExitOK, fields(strings.ReplaceAll(strings.TrimSpace(advice), `"`, "'"))...); advice == "" {
+		t.Errorf("there is no advice: %s", out)
+	}
+}
