@@ -1,5 +1,25 @@
 // Package ingest is the pipeline of spex ingest: it maps the records of a source to steps, stores them
 // in Spex, and tells the source what is stored.
+//
+// # Watermarks and memos
+//
+// Bad records, gaps and the reason why a source waits go with the watermark, so Spex knows of a gap before it gets a later record. A run
+// over a finite input leaves the watermark of a run that followed its source. A memo is part of backups, and outlasts release and drop-slot.
+//
+// # Records that come again
+//
+// Comments, layout, source, on_bad_record, clock_skew and delay do not make a mapping another one. An instance that a second reading may not
+// replace has read a record if it has one with the same time, action, state and data. Where that cannot be told, the step is out of order.
+//
+// # Records out of order
+//
+// An instance remembers the last 128 runs of positions that it has passed over. Another record at a position that was read shows by its
+// action, its state, or the time of a record with an action. That needs an unchanged mapping, and no other step out of order; before the
+// last position it also needs times and the whole history. It does not show in a record with begins or after, in an instance with held
+// steps, or for an earlier position if the numbers start at 0.
+//
+// Times are compared with the steps of the same mapping, and with the last step of the instance. A time in the future counts as the time of
+// its arrival. A step that is forbidden within a second of a later one is judged, since it may be a race.
 package ingest
 
 import (

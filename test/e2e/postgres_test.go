@@ -143,16 +143,23 @@ func (d *database) histories() (states map[string][]string, flagged map[string]b
 }
 
 // TestPostgresPage follows docs/postgres.md. A node and a database of the test stand for those of its first block.
-func TestPostgresPage(t *testing.T) { followPostgresPage(t, "postgres.md") }
+func TestPostgresPage(t *testing.T) { followPostgresPage(t, "docs/postgres.md", ".", 20) }
 
-func TestSeveralTablesPage(t *testing.T) { followPostgresPage(t, "tables.md") }
+func TestSeveralTablesPage(t *testing.T) {
+	followPostgresPage(t, "docs/examples/tables/README.md", "docs/examples/tables", 10)
+}
 
-func followPostgresPage(t *testing.T, name string) {
-	page, err := os.ReadFile("../../docs/" + name)
+// followPostgresPage runs the commands of a page, of which there are at least so many, in a copy of a directory of the repository.
+func followPostgresPage(t *testing.T, name, dir string, commands int) {
+	page, err := os.ReadFile("../../" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := startDatabase(t)
+	if err := os.CopyFS(filepath.Join(d.home, "docs", "examples"), os.DirFS("../../docs/examples")); err != nil {
+		t.Fatal(err)
+	}
+	d.home = filepath.Join(d.home, dir)
 	for _, file := range regexp.MustCompile("(?ms)^```(?:yaml\n#|sql\n--) (\\S+)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		d.write(file[1], file[2])
 	}
@@ -174,14 +181,14 @@ func followPostgresPage(t *testing.T, name string) {
 				d.await(shown, func() bool { return want.MatchString(background.output()) })
 				continue
 			}
-			if line == "kill %1" {
+			if line == "kill %1; wait" {
 				background.end(syscall.SIGTERM)
 				continue
 			}
 			j := d.shell(line)
 			// A person is slower than the way of a change to Spex.
 			for tries := 0; ; j, tries = d.shell(line), tries+1 {
-				if <-j.done; want.MatchString(j.output()) {
+				if <-j.done; want.MatchString(j.output()) && (len(strings.Fields(shown)) > 0 || j.cmd.ProcessState.Success()) {
 					break
 				} else if tries == 100 || !strings.HasPrefix(line, "spex deviations") {
 					t.Fatalf("it prints\n%s\nand the page shows\n%s", j.output(), shown)
@@ -190,7 +197,7 @@ func followPostgresPage(t *testing.T, name string) {
 			}
 		}
 	}
-	if slots := d.sql("select slot_name from pg_replication_slots"); played < 8 || len(slots) > 0 {
+	if slots := d.sql("select slot_name from pg_replication_slots"); played < commands || len(slots) > 0 {
 		t.Errorf("%d commands have left the slots %v", played, slots)
 	}
 }

@@ -3,6 +3,17 @@
 //
 // It is a pure function of a description of the tables, a sample of their rows, and the options. The sample only chooses among the
 // columns, states and tables that the description allows. So the SQL that prepares a database stays right while its rows change.
+//
+// # Rules on amounts
+//
+// Once a total and its lines are fixed, the total must be their sum. It must be at least their sum if the table has a column for tax or
+// shipping, and there is no such rule if it has one for a discount. A table of which no row was seen gives no rule.
+//
+// # Edits
+//
+// Unless the watch saw it there, no amount or line may change in a state such as shipped, in a final one, or in one that many instances
+// entered without such a change. Nor may the amount change on the way into such a state, if 5 instances were seen to enter it. A state
+// such as cancelled needs 30, and may lose its lines. A line that moves to another parent is removed from one and added to the other.
 package guess
 
 import (

@@ -19,4 +19,10 @@
 // While the existing rows are read, the facts of the snapshot are kept by instance, and each goes with the step that adopts its
 // instance. An interrupted reading goes on in a later snapshot, and may have passed the row of an instance that has changed since.
 // So each instance that has a step between both gets its past in a request of its own.
+//
+// # Order and identity
+//
+// Within a transaction, a fact has the place of the change that makes it true, but comes after the insertion of its instance's row. A row
+// that gets another key and moves to another partition is a new row. While a gap is being closed, the facts of child rows are a part of the
+// gap, and count in the totals.
 package join

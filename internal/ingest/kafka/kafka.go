@@ -8,6 +8,14 @@
 //
 // Some records mean something only after earlier ones: a row of a second snapshot, or one that lacks
 // a column. What a partition must remember for that is in the note of its commit.
+//
+// A snapshot is a gap if the partition has had records of its table. Rows of incremental snapshots
+// that are more than 10 minutes apart count as two snapshots. A column that goes away is a gap again
+// every 10 minutes while such rows come, and only once if the mapping asks for it with has or ?.
+// After compaction, the first record of each key adopts its instance also with unknown: skip, as the
+// row of a later snapshot does, and a tombstone counts as the delete if the partition has one table.
+//
+// While Spex is away, a copy stops fetching, and holds one response of about 2 MiB from each broker.
 package kafka
 
 import (

@@ -7,4 +7,14 @@
 // interrupted goes on in three steps: export a new snapshot, hand over the changes up to
 // it, and read the remaining pages from it. A row that an update moved to a page that has
 // been read is among those changes.
+//
+// The slot is confirmed each second, also while the tables are idle, and a lag of 1 GB gets a
+// warning. A connection that carries nothing for 30 seconds, while the server has no work for
+// it, is opened again. An attached partition is noticed within five seconds, and the other
+// gaps before a later change is handed over.
+//
+// A resumed snapshot goes on before its first bad row. After a gap or a TRUNCATE, no instance
+// counts as deleted if the id of a bad row cannot be read, or if more than 100,000 rows are bad.
+// A change is also incomplete if a column of it cannot be told from a neighbour that was dropped
+// at about the same time.
 package postgres

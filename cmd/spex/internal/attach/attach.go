@@ -53,7 +53,24 @@ It writes DIR/mapping.yaml and DIR/specs/*.yaml, and ends with what it found, th
 break a proposed rule, how sure it is, and the next two commands.
 
 The options overrule its guesses, and may be repeated. Without "TABLE=" they are about the
-table of the argument. The value none says that a table has no such column or history.`,
+table of the argument. The value none says that a table has no such column or history.
+
+  status    by its name; values in a lookup table get their names
+  child     by foreign keys or names such as order_id, up to two hops away or behind a link
+            table. A table that names its parent by a type and an id is found only as a history
+  amount    by its name, and by which column, or sum of two, the payments add up to
+  counts    states with names such as settled, or else the most common one
+  time      a timestamptz such as created_at, for a child without a status; or else the commit
+  history   by its name, and by whether its entries end in the present states
+
+It proposes these rules on amounts: payments do not exceed the total, and cover it when the
+state becomes paid; refunds do not exceed their payment; the total is the sum of its lines.
+Amounts and lines may not change in late states such as shipped, unless it saw them change
+there. A rule that many rows break is written as a comment.
+
+The sample has up to 2,000 rows with all their children; half are those with the highest keys.
+A child table of over 64 MB needs an index on its key, or the sample's totals leave it out.
+'spex ingest' later checks all rows.`,
 		Example: `  spex attach orders --out spex
   spex attach public.orders --out spex --for 10m --amount goods+postage --without order_notes`,
 		Args: cli.ExactArgs("TABLE"),

@@ -61,9 +61,17 @@ so the command can be stopped, killed and started again at any time. It waits wh
 or the source is away, or a specification is missing. Deadlines and timeouts go by the
 times of the records, and wait while the command is behind or stopped.
 
-It runs until the input ends or it is interrupted, and then prints a summary with the
-deviations of its specifications, also earlier ones. Without a gate, the exit status is 0
-if every step that was read is stored. docs/ingest.md describes mappings.`,
+It warns of actions, states and fields in the mapping that do not fit the specifications, and
+of fields that a rule reads but no step has. It converts values by the newest version of each
+specification; with a token that may not read them, it sends values as they are written. Ten
+seconds after the first record, and at the end, it names the steps that have matched nothing.
+
+It runs until the input ends or it is interrupted. Then it takes up to five seconds to store
+what it has read; a second signal ends it at once. It prints a summary of this run, and the
+deviations of its specifications, also earlier ones. The exit status is 0 if every step that
+was read is stored or skipped, 1 if a gate fails, and otherwise 3.
+
+docs/ingest.md describes mappings, and docs/postgres.md how to watch a database.`,
 		Example: `  spex ingest jobs.yaml --dry-run
   spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310`,
 		Args: cli.ExactArgs("MAPPING"),

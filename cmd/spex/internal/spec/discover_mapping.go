@@ -28,6 +28,15 @@ A file that ends in .yaml or .yml is a mapping of 'spex ingest'. Then the source
 for the time of --for, or until it ends or you press Ctrl-C, and each transition gets its
 count as a comment. Nothing is confirmed to the source. --name is needed only to choose
 among several specifications of the mapping.
+
+The result allows all that was seen, bugs included: remove those, and add what is too rare to
+have been seen. A state without a way out is final. If the mapping has no action, actions are
+named after their states. If instances began in several states, an initial state start leads
+to each. A state that was never seen to be entered or left gets a transition to itself.
+
+With a mapping, --rules reads its data and meta. Existing rows support only the rules that
+need no order, such as sums. No deadline or timeout is longer than the watch, and records
+without a time give none. At most a million steps and rows are kept for rules.
 `
 
 func isMapping(path string) bool {
