@@ -338,16 +338,12 @@ func TestNamedTestsExist(t *testing.T) {
 func pages(t *testing.T) []string {
 	t.Helper()
 	found := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
-	matches, err := filepath.Glob(filepath.Join("..", "..", "..", "docs", "*.md"))
-	if err != nil || len(matches) == 0 {
-		t.Fatalf("docs/*.md: %d files, %v", len(matches), err)
-	}
-	for _, m := range matches {
-		rel, err := filepath.Rel(filepath.Join("..", "..", ".."), m)
-		if err != nil {
-			t.Fatal(err)
+	for _, pattern := range []string{"docs/*.md", "docs/contributing/*.md"} {
+		matches, err := fs.Glob(os.DirFS(filepath.Join("..", "..", "..")), pattern)
+		if err != nil || len(matches) == 0 {
+			t.Fatalf("%s: %d files, %v", pattern, len(matches), err)
 		}
-		found = append(found, filepath.ToSlash(rel))
+		found = append(found, matches...)
 	}
 	return found
 }
