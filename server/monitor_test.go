@@ -2,15 +2,20 @@ package server
 
 import (
 	"context"
+	"flag"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
@@ -102,15 +107,66 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 	if len(named) < 15 {
 		t.Errorf("only %d metrics are named", len(named))
 	}
-	manual, err := os.ReadFile(filepath.Join("..", "docs", "monitoring.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := metricsPage(t, s.monitor.registry)
 	for name := range known {
-		if short, ours := strings.CutPrefix(name, "spex_"); ours && !strings.Contains(string(manual), "`"+short+"`") {
-			t.Errorf("docs/monitoring.md does not have %s", name)
+		if strings.HasPrefix(name, "spex_") && !strings.Contains(page, "`"+name+"`") {
+			t.Errorf("the list of metrics does not have %s", name)
 		}
 	}
+	file := filepath.Join("..", "docs", "cli", "metrics.md")
+	if *update {
+		if err := os.WriteFile(file, []byte(page), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if have, err := os.ReadFile(file); err != nil || string(have) != page {
+		t.Errorf("docs/cli/metrics.md is old (%v): run go test ./server -run TestMonitoringNamesMetrics -update", err)
+	}
+}
+
+var update = flag.Bool("update", false, "rewrite docs/cli/metrics.md")
+
+// described takes a prometheus.Desc apart, which shows its fields only as text.
+var described = regexp.MustCompile(`^Desc\{fqName: "(\w+)", help: (".*?"), (?:unit: "\w*", )?constLabels: \{.*\}, variableLabels: \{(.*)\}\}$`)
+
+// metricsPage returns docs/cli/metrics.md: the metrics of Spex that a registry has, also those without a value yet.
+func metricsPage(t *testing.T, registry *prometheus.Registry) string {
+	t.Helper()
+	descs := make(chan *prometheus.Desc)
+	go func() {
+		defer close(descs)
+		registry.Describe(descs)
+	}()
+	var rows []string
+	for d := range descs {
+		m := described.FindStringSubmatch(d.String())
+		if m == nil {
+			t.Errorf("%s has another form than expected", d)
+			continue
+		}
+		if !strings.HasPrefix(m[1], "spex_") {
+			continue
+		}
+		help, err := strconv.Unquote(m[2])
+		if err != nil || help == "" {
+			t.Errorf("%s has no help text: %v", m[1], err)
+		}
+		labels := ""
+		if m[3] != "" {
+			labels = "`" + strings.ReplaceAll(m[3], ",", "`, `") + "` "
+		}
+		rows = append(rows, "| `"+m[1]+"` | "+labels+"| "+help+" |\n")
+	}
+	slices.Sort(rows)
+	return `<!-- Generated from the help texts of the metrics: go test ./server -run TestMonitoringNamesMetrics -update -->
+
+# Metrics of a server
+
+[Monitoring](../monitoring.md#metrics) says how to scrape and add up these metrics. [Ingest](../ingest.md#monitoring) has metrics of its own.
+
+| metric | labels | meaning |
+|---|---|---|
+` + strings.Join(rows, "")
 }
 
 // A profile that takes minutes does not use up the time that a stopping node has.

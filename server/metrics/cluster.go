@@ -16,7 +16,7 @@ const maxTokens = 500
 var (
 	shards         = describe("shards", "Shards of the whole cluster.")
 	restorePending = describe("restore_pending", "1 while the cluster refuses programs because a restore has not begun or not finished.")
-	tokenExpiry    = describe("token_expiry_timestamp_seconds", "When a token expires. The label has its id.", "token")
+	tokenExpiry    = describe("token_expiry_timestamp_seconds", "When a token expires, for the 500 tokens whose expiry is nearest. The label has its id.", "token")
 	tokenLifetime  = describe("token_lifetime_seconds", "Time from the creation of a token to its expiry.", "token")
 )
 

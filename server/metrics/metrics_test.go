@@ -64,10 +64,10 @@ func leadingNode() Node {
 func TestNodeMetrics(t *testing.T) {
 	c := NewCollector(leadingNode())
 	want := `
-# HELP spex_backup_last_success_timestamp_seconds When the last complete backup of the cluster began.
+# HELP spex_backup_last_success_timestamp_seconds When the last complete backup of the cluster began. Absent before the first one.
 # TYPE spex_backup_last_success_timestamp_seconds gauge
 spex_backup_last_success_timestamp_seconds 1.7e+09
-# HELP spex_certificate_expiry_timestamp_seconds When the first of the certificates in use ends. The label has those who connect: clients or nodes.
+# HELP spex_certificate_expiry_timestamp_seconds When the first of the certificates in use expires. The label says who connects: clients or nodes.
 # TYPE spex_certificate_expiry_timestamp_seconds gauge
 spex_certificate_expiry_timestamp_seconds{callers="nodes"} 1.8e+09
 # HELP spex_clock_offset_seconds How far the clock of this node is ahead of the median of the others.
@@ -79,7 +79,7 @@ spex_deviations{namespace="shop",specification="order"} 3
 # HELP spex_disk_level 0: enough space, 1: low, 2: the shards are stopped.
 # TYPE spex_disk_level gauge
 spex_disk_level 1
-# HELP spex_group_halted 1 if the replica has stopped for good; the log says why.
+# HELP spex_group_halted 1 if the replica has stopped permanently; the server log says why.
 # TYPE spex_group_halted gauge
 spex_group_halted{group="0"} 0
 spex_group_halted{group="1"} 0
@@ -89,7 +89,7 @@ spex_group_halted{group="2"} 1
 spex_group_has_leader{group="0"} 1
 spex_group_has_leader{group="1"} 1
 spex_group_has_leader{group="2"} 0
-# HELP spex_group_lag_entries Log entries that are committed and not yet applied on this node.
+# HELP spex_group_lag_entries Log entries by which this replica is behind its leader. If the leader does not respond within 0.5 s, only entries that have reached the replica count.
 # TYPE spex_group_lag_entries gauge
 spex_group_lag_entries{group="0"} 0
 spex_group_lag_entries{group="1"} 2
@@ -100,7 +100,7 @@ spex_instances{group="1"} 7
 # HELP spex_memory_level 0: enough memory, 1: low, 2: new instances are refused, 3: steps too.
 # TYPE spex_memory_level gauge
 spex_memory_level 2
-# HELP spex_notifications_delay_seconds How long the oldest of these messages has waited.
+# HELP spex_notifications_delay_seconds How long the oldest message that the receiver has not accepted has waited. Only the node that sends reports it.
 # TYPE spex_notifications_delay_seconds gauge
 spex_notifications_delay_seconds 60
 # HELP spex_notifications_delivered_total Messages that the receiver accepted from this node.
@@ -109,7 +109,7 @@ spex_notifications_delivered_total 5
 # HELP spex_notifications_waiting Messages that the receiver has not accepted yet. Only the node that sends reports them.
 # TYPE spex_notifications_waiting gauge
 spex_notifications_waiting 2
-# HELP spex_log_sync_seconds How long the disk took to store log entries for good.
+# HELP spex_log_sync_seconds Latency of the fsync of the Raft log.
 # TYPE spex_log_sync_seconds histogram
 spex_log_sync_seconds_bucket{le="0.0008"} 1
 spex_log_sync_seconds_bucket{le="0.0016"} 2

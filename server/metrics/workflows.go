@@ -12,13 +12,13 @@ import (
 const otherSpecs = "(other)"
 
 var (
-	steps     = describe("steps_total", "Steps by their final conformance. The node that leads the shard counts them: add up all nodes.", "namespace", "specification", "conformance")
+	steps     = describe("steps_total", "Steps and initialisations by their final conformance: ok, new, unclear or forbidden. The node that leads the shard counts them: add up all nodes.", "namespace", "specification", "conformance")
 	timeouts  = describe("timeouts_total", "Times that the next step of an instance did not come in time.", "namespace", "specification")
 	withdrawn = describe("timeouts_withdrawn_total", "Timeouts whose next step arrived late, but had happened in time.", "namespace", "specification")
-	results   = describe("rule_results_total", "Results of rules: passed, broken, overdue, unchecked, and withdrawn for overdue steps that had happened in time.", "namespace", "specification", "rule", "result")
+	results   = describe("rule_results_total", "Results of rules: passed, broken, overdue, unchecked, and withdrawn for overdue steps that had happened in time. Deviations are broken + overdue - withdrawn.", "namespace", "specification", "rule", "result")
 	heldSteps = describe("steps_held_total", "Steps that had to wait for their causes.", "namespace", "specification")
 	lostSteps = describe("steps_lost_total", "Held steps that could not be applied.", "namespace", "specification")
-	lastStep  = describe("last_step_timestamp_seconds", "When a replica on this node stored the newest step: take the maximum of all nodes.", "namespace", "specification")
+	lastStep  = describe("last_step_timestamp_seconds", "When a replica on this node stored the newest step: take the maximum of all nodes. It survives restarts, and is absent before the first step.", "namespace", "specification")
 	unlisted  = describe("deviation_overflow_steps", "Deviating steps beyond the limit on kinds of deviations, on the shards that this node leads.", "namespace", "specification")
 )
 

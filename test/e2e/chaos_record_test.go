@@ -110,7 +110,7 @@ func TestTheTableOfARecord(t *testing.T) {
 
 const tableHead = "| fault | rounds | without a write: median | worst | after its end: median | worst |\n|---|---|---|---|---|---|\n"
 
-// table returns the outages of a record file. docs/failure-modes.md has the medians and the worst.
+// table returns the outages of a record file. docs/contributing/benchmarks.md has the medians and the worst.
 func table(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)

@@ -196,65 +196,72 @@ func TestDocumentedLimitsAreTheConstants(t *testing.T) {
 // The table of timings has the presets as they are.
 func TestDocumentedTimingsAreThePresets(t *testing.T) {
 	presets := []shard.Timing{shard.LAN(), shard.WAN(), shard.Test()}
-	for _, row := range rows(section(t, read(t, "docs/configuration.md"), "Timing"))[1:] {
+	fields := []string{"Refused", "Silent", "Heartbeat", "Election", "LeaderLease", "Commit", "Confirm"} // in the order of the rows
+	table := rows(section(t, read(t, "docs/configuration.md"), "Timing"))[1:]
+	if len(table) != len(fields) {
+		t.Fatalf("docs/configuration.md has %d timings, and this test knows %v", len(table), fields)
+	}
+	for n, row := range table {
 		for i, preset := range presets {
-			field := reflect.ValueOf(preset).FieldByName(strings.Trim(row[4], "`"))
-			if !field.IsValid() {
-				t.Errorf("shard.Timing has no %s", row[4])
-				continue
-			}
-			said, err := time.ParseDuration(strings.ReplaceAll(row[1+i], " ", ""))
-			if err != nil || said != time.Duration(field.Int()) {
-				t.Errorf("docs/configuration.md says %q of %s, which is %v", row[1+i], row[4], time.Duration(field.Int()))
+			want := time.Duration(reflect.ValueOf(preset).FieldByName(fields[n]).Int())
+			if said, err := time.ParseDuration(strings.ReplaceAll(row[1+i], " ", "")); err != nil || said != want {
+				t.Errorf("docs/configuration.md says %q of %q, but %s is %v", row[1+i], row[0], fields[n], want)
 			}
 		}
 	}
 }
 
-var flagLine = regexp.MustCompile(`(?m)^ +(?:-\w, |    )--([a-z-]+) ?(.*)$`)
+var (
+	flagLine      = regexp.MustCompile(`(?m)^ +(?:-\w, |    )--([a-z-]+) ?(.*)$`)
+	quotedFlag    = regexp.MustCompile("`--([a-z-]+)`")
+	quotedDefault = regexp.MustCompile("`--([a-z-]+)` (\\(default [^)]+\\))")
+	exampleKey    = regexp.MustCompile(`(?m)^([a-z_]+): `)
+)
 
-// TestEverySettingIsDocumented compares the table with the generated reference
-// of the command, which in turn is compared with the flags.
+// TestEverySettingIsDocumented compares the page with the generated reference of the command, which in turn is compared with the flags.
+// Each setting has a help text and one topic in the table. The defaults and the YAML keys that the page quotes are those of the command.
 func TestEverySettingIsDocumented(t *testing.T) {
-	documented := map[string][]string{}
-	for _, row := range rows(section(t, read(t, "docs/configuration.md"), "Settings of a server"))[1:] {
-		documented[strings.Trim(row[0], "`-")] = row
-	}
+	page := read(t, "docs/configuration.md")
 	options, _, ok := strings.Cut(read(t, "docs/cli/spex_server.md"), "### Options inherited")
 	if !ok {
 		t.Fatal("docs/cli/spex_server.md has another form than expected")
 	}
-	flags := flagLine.FindAllStringSubmatch(options[strings.Index(options, "### Options"):], -1)
-	if len(flags) < 10 {
-		t.Fatalf("found %d flags only", len(flags))
+	help := map[string]string{}
+	for _, f := range flagLine.FindAllStringSubmatch(options[strings.Index(options, "### Options"):], -1) {
+		help[f[1]] = f[2]
 	}
-	count := 0
-	for _, f := range flags {
-		name := f[1]
-		if name == "help" {
-			continue
-		}
-		count++
-		row := documented[name]
-		if row == nil {
-			t.Errorf("docs/configuration.md does not have --%s", name)
-			continue
-		}
-		underscored := strings.ReplaceAll(name, "-", "_")
-		if want := "`SPEX_" + strings.ToUpper(underscored) + "`"; row[1] != want {
-			t.Errorf("--%s: the environment is %s, not %s", name, want, row[1])
-		}
-		if want := "`" + underscored + "`"; row[2] != want && name != "config" {
-			t.Errorf("--%s: the key is %s, not %s", name, want, row[2])
-		}
-		if _, def, ok := strings.Cut(f[2], "(default "); ok {
-			if want := "`" + strings.Trim(def, `")`) + "`"; row[3] != want {
-				t.Errorf("--%s: the default is %s, not %s", name, want, row[3])
+	if delete(help, "help"); len(help) < 10 {
+		t.Fatalf("found %d flags only", len(help))
+	}
+	topics := map[string]int{}
+	for _, row := range rows(section(t, page, "Settings of a server"))[1:] {
+		for _, m := range quotedFlag.FindAllStringSubmatch(row[1], -1) {
+			if topics[m[1]]++; help[m[1]] == "" {
+				t.Errorf("docs/configuration.md has --%s, which the command lacks", m[1])
 			}
 		}
 	}
-	if count != len(documented) {
-		t.Errorf("docs/configuration.md has %d settings, the command has %d", len(documented), count)
+	for name, text := range help {
+		if topics[name] != 1 {
+			t.Errorf("the table of docs/configuration.md has --%s %d times: name it under one topic", name, topics[name])
+		}
+		if len(strings.Fields(text)) < 4 {
+			t.Errorf("the help of --%s does not explain it: %q", name, text)
+		}
+	}
+	defaults, keys := quotedDefault.FindAllStringSubmatch(page, -1), exampleKey.FindAllStringSubmatch(page, -1)
+	if len(defaults) == 0 || len(keys) == 0 {
+		t.Errorf("found %d defaults and %d YAML keys", len(defaults), len(keys))
+	}
+	for _, m := range defaults {
+		if !strings.HasSuffix(help[m[1]], m[2]) {
+			t.Errorf("docs/configuration.md says %s of --%s, whose help is %q", m[2], m[1], help[m[1]])
+		}
+	}
+	for _, m := range keys {
+		if help[strings.ReplaceAll(m[1], "_", "-")] == "" {
+			t.Errorf("docs/configuration.md has the key %s, which is no setting", m[1])
+		}
 	}
 }
 
