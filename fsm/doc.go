@@ -60,6 +60,29 @@
 // mark counts only for one of 4,096 groups of identifiers. A restore gives every shard all marks, since identifiers
 // change their shards.
 //
+// # Adoption
+//
+// An observation of an unknown instance begins the instance if it must be new, and adopts it otherwise.
+//
+//   - It must be new if the record is in the initial state or can only have come from there, and no transition leads
+//     back to that state. If rules remember an action that may keep the initial state, that action may have happened
+//     unseen. Then the record must be in that state, with neither an old state nor an action of the specification.
+//   - An action that keeps its state does not show where an instance is. A record with such an action and no state adopts
+//     nothing, unless the action has only one state. Unlike a loop, the action keeps an instance from counting as new
+//     only if rules count it, or if it opens or closes a deadline.
+//   - An instance is adopted in the state before its record, which is then judged and opens its deadlines. That is the
+//     state in which the instance was pruned, while its tombstone is kept; else the old state of the record; else one
+//     from which its action leads to its state. A record with a state alone, and a snapshot, adopt it in that state.
+//   - An update in PostgreSQL is never the first news of its row, so nothing is guessed. With REPLICA IDENTITY FULL it is
+//     judged from the old row. Without, the instance is adopted in the new state, and the update counts as not checked.
+//   - An adoption or a resync checks only that the specification or its model has the state. A learned model checks that
+//     once it is sealed. No rule applies to the step itself.
+//   - After a gap in which an instance can only have kept its state, the time in the state goes on, and only the totals of
+//     those actions are unknown. Any other resync drops the deadlines that the instance may have met on a way between
+//     the two states, and withdraws their findings.
+//   - A step without an action gets the first, by name, of those that lead to its state: in the specification, or else in
+//     the model. A rule that tells them apart is unchecked.
+//
 // # Look-ups
 //
 // Bisimilarity cannot tell approved from denied if both have the same future. So where the names are the
@@ -81,7 +104,7 @@
 //
 // # Runs that leave the model
 //
-// One harmless deviation could hide every violation after it (docs/api.md). A shard therefore also follows the instance
+// One harmless deviation could hide every violation after it (docs/models.md). A shard therefore also follows the instance
 // through the specification. It begins at the first step that a sealed model does not know, or, while the model learns,
 // that the specification does not have: it keeps the places where the instance may be, the frontier, and moves it with
 // every step. When no place is left, the run violates the specification, whatever the model holds.
@@ -97,7 +120,7 @@
 //
 // # Dry runs and migrations
 //
-// A dry run (docs/changing.md) stores histories again in a shard of its own (Trial), so no second judge can drift from
+// A dry run (docs/specifications.md) stores histories again in a shard of its own (Trial), so no second judge can drift from
 // the first.
 //
 // A migration is planned by a read, and each entry checks its instances again (Shard.applyMigrate). An instance

@@ -21,7 +21,17 @@ var machine = regexp.MustCompile(`n(\d)-\w+ |127\.0\.0\.1:\d+`)
 
 func TestGettingStarted(t *testing.T) {
 	long.Only(t)
-	followPage(t, "docs/getting-started.md", 16)
+	followPage(t, "docs/getting-started.md", 13)
+}
+
+func TestSpecificationsPage(t *testing.T) {
+	long.Only(t)
+	followPage(t, "docs/specifications.md", 6)
+}
+
+func TestModelsPage(t *testing.T) {
+	long.Only(t)
+	followPage(t, "docs/models.md", 8)
 }
 
 func TestEventLogsPage(t *testing.T) {

@@ -1,9 +1,9 @@
 name: sale
 model: specification
 transitions:
-  - {from: unpaid, action: pay, to: paid}
-  - {from: paid, action: refund, to: paid}
-  - {from: paid, action: ship, to: shipped}
+  - [unpaid, pay, paid]
+  - [paid, refund, paid]
+  - [paid, ship, shipped]
 data: {amount: number}
 rules:
   - {name: covered, action: refund, require: sum.refund.amount + data.amount <= sum.pay.amount}

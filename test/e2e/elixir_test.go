@@ -137,7 +137,7 @@ for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, Sys
 `
 
 // TestMovingFromElixir moves a specification, a model and instances from the Elixir library to
-// Spex, as docs/compatibility.md describes. Then the instances take further steps.
+// Spex, as docs/models.md describes. Then the instances take further steps.
 func TestMovingFromElixir(t *testing.T) {
 	s, e := startElixir(t)
 	t.Setenv("DOCS", e.docs)

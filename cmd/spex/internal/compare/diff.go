@@ -107,10 +107,27 @@ func NewDiffCommand(a *cli.App) *cobra.Command {
 Equivalences, strongest first: ` + equivalenceList() + `.
 mCRL2's names (bisim, branching-bisim, dpbranching-bisim, weak-bisim) work too.
 
+  strong           each system matches every step of the other, internal steps included
+  dpbranching      as branching, and neither can take internal steps forever where the
+                   other cannot
+  branching        each matches every step of the other, ignoring internal steps that take
+                   no choice away
+  weak             the same, but choices that exist only between internal steps do not count
+  weak-simulation  each can follow the other step by step, though not with one
+                   correspondence for both directions
+  trace            they have the same sequences of actions, internal ones included
+  weak-trace       they have the same sequences of visible actions
+
+Each implies those below it, except that only strong implies trace.
+
 For systems that differ, the report has the grade (the strongest equivalence that holds),
 a shortest trace that only one of them has, a formula in words that tells them apart, and
 the transitions of A that B does not show. --explain none omits all of that; auto does so
-for very large systems.
+for systems of more than 200,000 transitions together.
+
+A formula is true of A and false of B, and has the least possible depth. Spex evaluates it on
+both before it prints it. <tau*>(<a>F && G) says: after internal steps, up to a point where G
+holds, a is possible and leads to where F holds.
 
 The exit status is 0 when the systems are equivalent, 1 when they are not, 2 for a wrong
 command line, and 3 when a file cannot be read or the result is not found within the limits.`,

@@ -204,7 +204,34 @@ func newLTSConvertCommand(a *cli.App) *cobra.Command {
 As YAML it is a specification that is named after IN, and has only the transitions.
 
 The mCRL2 toolset reads .aut files that are written with --tau-out tau. To check formulas on
-them, give --identifiers too.`,
+them, give --identifiers too. Such a file does not declare its actions: copy the comment
+"% act ...;" of the formula, without the %, into actions.mcrl2, and run
+
+  lts2pbes --data=actions.mcrl2 --formula=formula.mcf order.aut | pbes2bool
+
+All commands read a Mermaid state diagram like this:
+
+  a --> b : pay            a transition. The whole label is the action, including a
+                           [condition] or an / effect. <br/> is a space; i and tau are internal
+  a --> b                  the action is named after the target, b
+  [*] --> a                the initial state. A label here is not an action
+  a --> [*] : delete       a transition to a state called [*]. Without a label there is none
+  state "on hold" as held  the state is called "on hold"
+  held : waits for stock   only a description: the state is called held
+  state c <<choice>>       not a state: an arrow into it continues along each branch. The first
+                           label on the way is the action, and conditions are not checked
+  state open { ... }       not a state: it stands for the states in its braces. An arrow into
+                           it continues from its own [*]
+  open --> b : cancel      a transition from each state in open that has no cancel of its own
+  open --> b               continues the arrows to the [*] in open; if there are none, it leaves
+                           each state. Without such a line, an action to that [*] leads to a
+                           state called "open [*]"
+
+Notes, styles, directions, comments, directives and front matter are ignored. Spex refuses
+forks, joins and concurrent regions, because an instance is in one state at a time. It also
+refuses several initial states, an arrow into braces without "[*] -->", a state in the braces
+of two unrelated states, and a second diagram in the file. 'spex spec lint' names the lines
+that you may have meant differently.`,
 		Example: "  spex lts convert order.yaml order.mmd\n  spex lts convert order.mmd order.yaml\n  spex lts convert order.spex - --to dot\n  spex lts convert order.yaml order.aut --tau-out tau --identifiers",
 		Args:    cli.ExactArgs("IN", "OUT"),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -183,6 +183,12 @@ catalog yet.
 The command refuses and lists transitions that the specification forbids. --force
 accepts them, with an owner and a reason that 'spex model history' keeps.
 
+You may edit the files. After the first two lines, transitions stand in any order, one a line.
+Blank lines, blanks around names, CRLF, a byte order mark and UTF-16 change nothing. Any other
+malformed line is refused with its number. If names begin or end with a blank, the third line
+counts these blanks ('Blanks that belong to names: 2'), so that a file is refused if an editor
+has removed them.
+
 Files of the Elixir library name a module, for example Elixir.Order: name the
 specification of such a file with --spec.`,
 		Args: cli.SomeArgs("FILE"),

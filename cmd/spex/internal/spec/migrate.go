@@ -54,7 +54,21 @@ pruned at once: 'spex spec apply --dry-run' says how many.
 
 Stored steps keep their conformance, and nothing is reported about the past. Unchanged
 rules keep their totals and deadlines. Others are rebuilt from the history, and are
-unchecked if it is not whole.
+unchecked if it is not whole, lacks the data, or needs more than about 125,000 checks of
+rules (fewer with many keys). A changed condition also keeps its totals if it reads the same
+ones in the same order. A retry of an earlier step gets the response of the old version;
+once that version is retired, its explanations have less detail.
+
+An instance stays with its version for one of these reasons:
+
+  no_state       the new version lacks its state
+  busy           one of its steps is held or not checked yet: try again
+  finished       it has finished, has no open deadline and no action that keeps its state, and
+                 the new version neither continues from there nor has another retention
+  feature_level  it has finished, and another retention needs feature level 9
+  not_selected   --where is false for it
+  unevaluated    --where has no value for it
+  deleted        it belongs to a deleted specification of the same name
 
 The exit status is 1 if a running instance had to stay, or a finished one did not get the
 new retention. Instances of a deleted specification of the same name never move, and do

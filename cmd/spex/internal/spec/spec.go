@@ -54,6 +54,26 @@ prune_timeout or other prunable_states.
 that would be judged differently, and how many instances would be pruned. The exit status
 is 1 if a step would become forbidden, refused or overdue.
 
+The dry run takes a specification of up to 4 MiB, and examines instances of every version,
+shard by shard in the order of their identifiers. Its special cases are:
+
+  - An unchanged rule or timeout keeps its stored result, unless the rule reads state and a
+    step would lead elsewhere.
+  - For a step that named no state, the file chooses one. With several choices, the step would
+    be refused. Spex knows which of at least the last 64 steps of an instance named no state.
+    If none of them did, it assumes the same of the earlier ones.
+  - If history_limit has cut a history, or the instance is a mock, changed rules that need
+    totals are unchecked, and the deadlines of the missing steps are not seen.
+  - A step that was held counts with the time at which it got its number. Its cause is checked
+    again only if the cause had made it forbidden.
+
+It cannot tell the result for:
+
+  - any step of a history that takes more than about two seconds to check;
+  - a changed deadline that is open at the last step of a replayed event log;
+  - with 'model: learned', unclear and pending steps, and whether a step would become allowed
+    after a cut in the history or after the first step that made its run impossible.
+
 Instances keep their version until 'spex spec migrate'.`,
 		Example: "  spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
