@@ -21,7 +21,7 @@ var machine = regexp.MustCompile(`n(\d)-\w+ |127\.0\.0\.1:\d+`)
 
 func TestGettingStarted(t *testing.T) {
 	long.Only(t)
-	followPage(t, "docs/getting-started.md", 13)
+	followPage(t, "docs/getting-started.md", 15)
 }
 
 func TestSpecificationsPage(t *testing.T) {
