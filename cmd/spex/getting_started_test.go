@@ -26,7 +26,7 @@ func TestGettingStarted(t *testing.T) {
 
 func TestSpecificationsPage(t *testing.T) {
 	long.Only(t)
-	followPage(t, "docs/specifications.md", 6)
+	followPage(t, "docs/specifications.md", 7)
 }
 
 func TestModelsPage(t *testing.T) {
