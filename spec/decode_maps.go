@@ -21,7 +21,7 @@ const (
 
 // absentFields has hints for fields that people expect, and that do not exist.
 var absentFields = map[string]string{
-	"across":          `a rule sees one instance: see "Unique across instances" in docs/recipes.md`,
+	"across":          `a rule sees one instance: see "Unique across instances" in docs/rules.md`,
 	"final":           finalHint,
 	"final_state":     finalHint,
 	"final_states":    finalHint,

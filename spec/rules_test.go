@@ -38,7 +38,7 @@ func TestErrorsInRules(t *testing.T) {
 		rule + "expect: __initialisation__\n  within: 1m":                      `7:11: rules[0].expect is the unknown action "__initialisation__" (use "charge" or "refund")`,
 		rule + "per: peroid\n  require: x":                                     `7:8: rules[0].per is the undeclared field "peroid" (did you mean "period"?)`,
 		rule + "per: [period, period]\n  require: x":                           `7:17: rules[0].per[1] repeats`,
-		rule + "across: [period]":                                              `"Unique across instances" in docs/recipes.md`,
+		rule + "across: [period]":                                              `"Unique across instances" in docs/rules.md`,
 		rule:                                                                   "5:3: rules[0] has neither",
 		rule + "expect: refund":                                                "expect without within",
 		rule + "require: x\n  within: 1m":                                      "write two rules",

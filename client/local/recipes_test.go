@@ -14,13 +14,16 @@ import (
 	"github.com/spexio/spex/client/local"
 )
 
-var recipe = regexp.MustCompile("(?s)^(.*?)\n.*```yaml\n(.*?)```\n\n```trace\n.*?\n(.*?)```\n\n> (.*)")
+var recipe = regexp.MustCompile("(?s)^(.*?)\n.*```yaml\n(.*?)```\n.*```trace\n.*?\n(.*?)```\n\n> (.*?)(?:\n\n|$)")
 
 func TestRecipes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/recipes.md")
-	sections := strings.Split(string(page), "\n## ")[1:]
-	if len(sections) == 0 {
-		t.Fatalf("no recipes: %v", err)
+	page, err := os.ReadFile("../../docs/rules.md")
+	_, first, _ := strings.Cut(string(page), "\n## ")
+	first, _, _ = strings.Cut(first, "\n## ")
+	_, recipes, _ := strings.Cut(string(page), "\n## Recipes\n")
+	sections := append(strings.Split(recipes, "\n### ")[1:], first)
+	if traces := strings.Count(string(page), "```trace"); len(sections) != traces {
+		t.Fatalf("%d recipes for %d traces: %v", len(sections), traces, err)
 	}
 	for _, section := range sections {
 		m := recipe.FindStringSubmatch(section)
@@ -32,6 +35,9 @@ func TestRecipes(t *testing.T) {
 				var trace [][]string
 				for line := range strings.Lines(m[3]) {
 					if words := strings.Fields(strings.Split(line, "|")[column]); len(words) > 0 {
+						if !strings.Contains(words[0], ":") { // its time does not matter
+							words = slices.Insert(words, 0, "09:00")
+						}
 						trace = append(trace, words)
 					}
 				}

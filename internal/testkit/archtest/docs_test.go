@@ -1,13 +1,13 @@
 package archtest
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -158,32 +158,36 @@ func section(t *testing.T, text, heading string) string {
 	return text
 }
 
-// written is how a limit stands in the table, without its unit.
-func written(v any) string {
-	if d, ok := v.(time.Duration); ok {
-		if d%time.Hour == 0 {
-			return fmt.Sprintf("%d h", d/time.Hour)
-		}
-		return fmt.Sprintf("%g s", d.Seconds())
+// documentedLimit matches a number, its unit, and the hidden name of its constant.
+var documentedLimit = regexp.MustCompile(`(\d[\d,.]*)(?: (bytes|KiB|MiB|s|days))?<!--([\w.]+)-->`)
+
+// limitOf returns the value of a number with a unit, in the type that limits has for it.
+func limitOf(number, unit string) any {
+	number = strings.ReplaceAll(number, ",", "")
+	if seconds, ok := map[string]time.Duration{"s": 1, "days": 24 * 60 * 60}[unit]; ok {
+		d, _ := time.ParseDuration(number + "s")
+		return d * seconds
 	}
-	return fmt.Sprint(v)
+	n, _ := strconv.Atoi(number)
+	return n << map[string]int{"KiB": 10, "MiB": 20}[unit]
 }
 
 func TestDocumentedLimitsAreTheConstants(t *testing.T) {
 	seen := map[string]bool{}
-	for _, row := range rows(read(t, "docs/limits.md"))[1:] {
-		if row[1] == "" && row[2] == "" { // the title of a group
-			continue
+	tables, _, _ := strings.Cut(read(t, "docs/limits.md"), "\n## Select instances\n")
+	for _, row := range rows(tables) {
+		found := documentedLimit.FindAllStringSubmatch(row[1], -1)
+		if len(found) == 0 && row[1] != "limit" {
+			t.Errorf("docs/limits.md names no constant for %q: write <!--package.Name--> behind the number", row[0])
 		}
-		name := strings.Trim(row[2], "`")
-		seen[name] = true
-		v, known := limits[name]
-		if !known {
-			t.Errorf("docs/limits.md names %s, which this test does not know", name)
-			continue
-		}
-		if got, want := strings.TrimSuffix(row[1], " bytes"), written(v); got != want {
-			t.Errorf("docs/limits.md says %q of %s, which is %s", row[1], name, want)
+		for _, m := range found {
+			name := m[3]
+			seen[name] = true
+			if want, known := limits[name]; !known {
+				t.Errorf("docs/limits.md names %s, which this test does not know", name)
+			} else if limitOf(m[1], m[2]) != want {
+				t.Errorf("docs/limits.md says %s %s of %s, which is %v", m[1], m[2], name, want)
+			}
 		}
 	}
 	for name := range limits {

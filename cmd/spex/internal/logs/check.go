@@ -54,6 +54,25 @@ equal times avoids is marked.
 
 The exit status is 1 if a step is forbidden, a rule is broken or overdue, or for a timeout
 that on_error rejects. It is 3 if an event could not be checked.
+
+The search for another order is bounded. It covers cases of up to 10,000 events, arranges
+up to 64 events of one time, and tries 8 more orders of a case for rules and deadlines.
+
+The files of --out and --draw are written whole or not at all. That of --out is UTF-8, with
+an apostrophe before a name that a spreadsheet would take for a formula. Its columns:
+
+  case, line, time  the event; for a deadline, the event that opened it
+  finding           forbidden, rule_broken, rule_overdue, timeout, rule_unchecked, or
+                    not_checked for an event that ends the check of its case
+  from, action, to  the step; the action is __unknown__ if none leads between the states,
+                    and __missed__ for a wrong old state
+  rule              the name of the rule
+  depends_on_order  true if another order of equal times avoids the deviation
+  reason            the explanation, in which step 1 is the beginning of the case
+
+Without the line model: specification, the command learns from the log, on one processor.
+It finds the first action of each case that the specification does not allow after those
+before it, and reads states only with --state.
 ` + stepsHelp + "\n" + logfile.Help,
 		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg",
 		Args:    cli.ExactArgs("LOG", "SPEC.yaml"),

@@ -33,6 +33,21 @@ and the last time, the columns, what became of each line, and the sequences of a
 (variants) that most cases have in common.
 
 'spex spec discover' and 'spex replay' read logs in the same way, with the same flags.
+
+Each line (in JSON each record, in XES each event) is used, or skipped for a reason:
+
+  header, empty         titles, headers and empty rows
+  continuation          a further line of a field
+  remark                a total or footer: it lacks two of case, activity and time
+  no_case, no_activity  the cell is -, (empty) or similar; in JSON also null or absent
+  bad                   with --skip-bad-lines: a wrong number of fields, or not JSON
+  misplaced             an event of XES inside another element, or long after its trace
+  where, lifecycle      left out by the flag of that name
+  not_selected          left out by --from, --to, --skip-cases or --max-cases
+
+A table with --state, or with a pair such as from_status and to_status, needs no activity.
+A column with the time of day is preferred to one that has only the same days. Several
+--case columns are joined by +, and a + or \ within a value gets a \ before it.
 ` + logfile.Help,
 		Example: "  spex log info orders.xlsx --sheet March",
 		Args:    cli.ExactArgs("LOG"),

@@ -57,7 +57,7 @@ The summary counts the events by conformance. It also has the timeouts, and for 
 the cases in which it was broken, overdue or unchecked.
 ` + stepsHelp + ` After the replay, only transition_timeout also passes
 by the clock of the cluster. To import instances that programs will continue, give --live:
-all their deadlines then count from the replay.
+all their deadlines then pass by that clock, at once if they are in the past.
 
 Cases are spread over --concurrency workers; the steps of a case stay in order.
 The ids of the requests follow from the case and the position of the event, so the
@@ -85,7 +85,7 @@ servers with --addr, so that the replay continues when one of them is down.
 	cmd.Flags().StringVar(&f.spec, "spec", "", "specification of the instances (required)")
 	cmd.Flags().StringVar(&f.log.Prefix, "prefix", "", "`text` before the case in the id of the instance")
 	cmd.Flags().BoolVar(&f.continues, "continue", false, "the log is a later export: cases go on after the steps that their instances have")
-	cmd.Flags().BoolVar(&f.live, "live", false, "the instances go on: deadlines count from now, by the clock of the cluster")
+	cmd.Flags().BoolVar(&f.live, "live", false, "the instances go on: all deadlines pass by the clock of the cluster")
 	cmd.MarkFlagsMutuallyExclusive("live", "until")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 256, "cases in flight at a time")
 	f.gates.Flags(cmd)

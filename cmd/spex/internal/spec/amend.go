@@ -47,7 +47,14 @@ Nothing changes in the cluster until 'spex spec apply'.
 The command names the acceptances that it leaves out: those that expire, those whose
 states or actions the file has lost since it was applied, and those with which the file
 would lose a transition, or allow more than was accepted. That can happen with "*" and with
-parts; --widen writes these too, and lists what else they allow.`,
+parts; --widen writes these too, and lists what else they allow. Accept an expiring
+transition again without --expires. If nothing in the file leads to its first state, accept
+that step too. Add by hand a step that begins an instance, has no action, or has a learned
+state that the file lacks. The exit status is 0 even if something is left out.
+
+A step that keeps its state gets a line with in, if its action has such a line or the state
+is terminal. JSON gets no comments. A second run adds nothing. Before it replaces a file, the
+command checks that the result is the old specification with these transitions.`,
 		Example: "  spex spec amend order.yaml && spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {

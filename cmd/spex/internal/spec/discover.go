@@ -35,7 +35,18 @@ step is checked from the first one. A note says which share of future steps is e
 With --rules it also proposes timeouts and up to a dozen rules that held in at least 30
 instances and 99 of 100: what always follows and how soon, sums that are never exceeded,
 once only, the same value as before, and fields that are always there. Exceptions are named,
-since they may be faults. Weaker rules stand as comments.
+since they may be faults. Weaker rules, and those that held in 95 of 100, stand as comments.
+What the transitions or another rule imply is left out. Totals and deadlines are also tried
+per one field.
+
+A time limit is three times the longest wait (six times with under 100 waits), and at least
+a minute. One wait in 200 may be an exception instead. 30 instances must be older than the
+limit, so no limit is longer than the log.
+
+Every other column is a field, typed by its values. It is metadata if it has the prefix
+case:, or one value in all events of each case. Only the first 64 bytes of a value are
+compared. The search samples up to 2,000 instances for each action, and their first 1,000
+steps. What it proposes is then checked against all instances.
 
 The YAML goes to stdout, or to the file of --out. With -o json the specification is
 printed as by 'spex spec get -o json'.
