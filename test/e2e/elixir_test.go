@@ -93,6 +93,88 @@ true = message =~ "once"
 	e.run(filepath.Join(e.dir, "knock.exs"))
 }
 
+// manager calls every function of the library's DistributedInstanceManager.
+const manager = `
+for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, System.fetch_env!("DOCS"))
+ExUnit.start(autorun: false)
+import ExUnit.Assertions
+alias SpexService, as: Spex
+url = System.fetch_env!("SPEX_URL")
+
+assert_raise ArgumentError, ~r/distribution_factor is 0/, fn -> Spex.start_link(url: url, distribution_factor: 0) end
+{:ok, _} = Supervisor.start_link([Spex.child_spec(url: url, distribution_factor: 3)], strategy: :one_for_one)
+assert PartitionSupervisor.partitions(Spex) == 3
+assert Spex.all_instances() == {:ok, []}
+
+assert Spex.init_instance(Door, {:door, "a/1"}, %{floor: 2}) == :ok
+assert Spex.transition({:door, "a/1"}, :open, :wide) == :ok
+assert Spex.init_instance!(Door, 2) == :ok
+assert Spex.transition!(2, :open, :wide) == :ok
+assert_raise Spex.Error, ~r/"open" from state "wide"/, fn -> Spex.transition!(2, :open, :wide) end
+assert_raise Spex.Error, fn -> Spex.init_instance!(Door, 2) end
+assert Spex.init_instance_async(:lamp, 3, nil, :dark) == :ok
+assert Spex.transition_async(3, :switch, :bright) == :ok
+assert {:ok, [%{identifier: "3", specification: :lamp, current_state: :bright}]} = Spex.all_instances(:lamp)
+
+assert {:ok, %{specification: Door, identifier: {:door, "a/1"}, current_state: :wide} = door} = Spex.get_instance({:door, "a/1"})
+assert door.meta == %{"floor" => "2"}
+assert [{:open, :wide, %DateTime{}}, {:__initialisation__, :shut, %DateTime{}}] = door.transitions
+assert {:error, %{reason: :instance_identifier_not_found}} = Spex.get_instance(:nobody)
+
+assert Spex.mock_instance!(Door, 2, :shut, %{mocked: true}) == :ok
+assert {:ok, %{current_state: :shut, meta: %{"mocked" => "true"}}} = Spex.get_instance(2)
+assert_raise Spex.Error, fn -> Spex.mock_instance!(Window, 4, :shut) end
+
+assert {:ok, [%{specification: Door, learning_mode?: false}, %{specification: :lamp, learning_mode?: true} = lamp]} = Spex.all_impl_models()
+assert lamp.transitions == MapSet.new([{nil, :__initialisation__, :dark}, {:dark, :switch, :bright}])
+assert {:ok, [{"Elixir.Door.spex", _}, {"lamp.spex", file}]} = Spex.export_impl_models()
+assert file =~ "Learning mode: true" and file =~ "dark --[switch]-> bright"
+File.write!("lamp.spex", file)
+
+ids = fn -> with {:ok, all} <- Spex.all_instances(), do: all |> Enum.map(& &1.identifier) |> Enum.sort() end
+assert ids.() == ["2", "3", ~s({:door, "a/1"})]
+assert Spex.delete_instances(&(&1.current_state == :wide)) == :ok
+assert ids.() == ["2", "3"]
+assert Spex.delete_instance(3) == :ok
+assert Spex.delete_instance(3) == :ok
+assert ids.() == ["2"]
+
+# An instance that has begun anew since the filter saw it stays.
+assert Spex.delete_instances(fn _ -> {Spex.delete_instance(2), Spex.init_instance!(Door, 2)} end) == :ok
+assert ids.() == ["2"]
+
+# Lists and histories have more than one page.
+for n <- 1..1000, do: Spex.init_instance_async(Door, {:many, n})
+assert {:ok, many} = Spex.all_instances(Door)
+assert many |> Enum.uniq_by(& &1.identifier) |> length() == 1001
+for _ <- 1..1000, do: Spex.transition_async(2, :knock, :shut)
+assert {:ok, %{transitions: steps}} = Spex.get_instance(2)
+assert {1001, {:__initialisation__, :shut, _}} = {length(steps), List.last(steps)}
+`
+
+func TestElixirHasEveryFunction(t *testing.T) {
+	s, e := startElixir(t)
+	t.Setenv("DOCS", e.docs)
+	for name, text := range map[string]string{
+		"door.yaml":   "{name: Elixir.Door, model: specification, history_limit: 2000, transitions: [[shut, open, wide], [shut, knock, shut]]}",
+		"lamp.yaml":   "{name: lamp, model: learned, transitions: [[unlit, switch, lit]]}",
+		"safe.yaml":   "{name: safe, model: learned, on_missing_model: reject, transitions: [[shut, open, wide]]}", // has no model
+		"manager.exs": manager,
+	} {
+		path := filepath.Join(e.dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if filepath.Ext(name) == ".yaml" {
+			s.spex("spec", "apply", path)
+		}
+	}
+	if out := e.run(filepath.Join(e.dir, "manager.exs")); out != "" {
+		t.Errorf("warnings, or errors of asynchronous calls:\n%s", out)
+	}
+	s.spex("model", "import", filepath.Join(e.dir, "lamp.spex"))
+}
+
 // library is an application that uses the Elixir library. It has the functions that the library
 // generates for a specification.
 const library = `
