@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -45,10 +46,10 @@ func startDemo(t *testing.T) string {
 	})
 	ready := make(chan struct{})
 	go func() {
-		lines, bugs := bufio.NewScanner(out), []string{"  forbidden", "60 + 60 <= 100 is false", `overdue by rule "ship-or-refund"`}
+		lines, bugs := bufio.NewScanner(out), []string{"  forbidden", "60 + 60 <= 100 is false", `overdue by rule "ship-or-refund"`, "paid  back"}
 		for lines.Scan() {
-			if len(bugs) > 0 && strings.Contains(lines.Text(), bugs[0]) {
-				if bugs = bugs[1:]; len(bugs) == 0 { // each bug has happened
+			if i := slices.IndexFunc(bugs, func(bug string) bool { return strings.Contains(lines.Text(), bug) }); i >= 0 {
+				if bugs = slices.Delete(bugs, i, i+1); len(bugs) == 0 { // each bug has happened
 					close(ready)
 				}
 			}
@@ -164,18 +165,18 @@ func TestConsole(t *testing.T) {
 	}
 
 	do("overview", chromedp.Navigate(address), chromedp.WaitVisible(`//tbody[count(tr) = 5]`), chromedp.WaitVisible(".aside b"))
-	see("h1", `^5 deviations in [\d,]+ steps of \d+ instances`)
+	see("h1", `^5 deviations \(1 back\) in [\d,]+ steps of \d+ instances`)
 	see(".deviations", `then \d+ forbidden steps?, such as in_review`)
 	see(".deviations", `60 \+ 60 <= 100 is false`)
 	see(".aside b", "Cluster healthy")
 
-	// The worst deviation is fixed, as somebody believes. The demo does it again.
+	// The deviation that is back is fixed once more, as somebody believes. The demo does it again.
 	do("the worst", chromedp.Click("tbody tr a.main"), chromedp.WaitVisible(".decision"))
 	worst, err := chromedp.Run(ctx, chromedp.Evaluate[string]("location.hash.replace('#/deviations/', '')"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	do("fixed", chromedp.SendKeys("[name=note]", "release 2.4"), chromedp.SendKeys("[name=owner]", "shop team"), chromedp.Click(`//button[.="Mark as fixed"]`),
+	do("fixed", chromedp.SendKeys("[name=note]", "release 2.5"), chromedp.SendKeys("[name=owner]", "shop team"), chromedp.Click(`//button[.="Mark as fixed"]`),
 		chromedp.WaitVisible(`//p[@class="decided"][contains(., "shop team marked it as fixed")]`))
 	do("it is back, and stands first", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(fmt.Sprintf(`tr:first-child[data-key="%s"] [data-state=back]`, worst)))
 	see("h1", `^5 deviations \(1 back\)`)
@@ -202,7 +203,7 @@ func TestConsole(t *testing.T) {
 
 	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible("ol.run li.violates"))
 	see("ol.run li.violates", `ship`)
-	holds(t, ctx, "the instance speaks of no model", `!/model|seal/i.test(document.body.textContent)`)
+	holds(t, ctx, "the instance speaks of no model", `!/model|seal|verdict|violat|finding/i.test(document.body.textContent)`)
 	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.Click(".newest a.main"),
 		chromedp.WaitVisible("li.here .data"))
 	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)
@@ -244,6 +245,6 @@ func TestPhone(t *testing.T) {
 		if width > 390 {
 			t.Errorf("%s is %v pixels wide", page, width)
 		}
-		holds(t, ctx, page+" speaks of no model", `!/model|seal/i.test(document.body.textContent + [...document.querySelectorAll('[title]')].map(el => el.title))`)
+		holds(t, ctx, page+" speaks of no model", `!/model|seal|verdict|violat|finding/i.test(document.body.textContent + [...document.querySelectorAll('[title]')].map(el => el.title))`)
 	}
 }
