@@ -115,10 +115,19 @@ func TestDrillService(t *testing.T) {
 		wait(100 * time.Millisecond)
 	}
 
+	// A short pause does no harm, and a drill without load writes nothing.
+	s.spex("drill", "--no-load", "--agent", "payment=http://"+listen, "--token-file", token, "--count", "1", "--faults", "pause", "--hold", "100ms", "--settle", "2s")
+	if changes := s.spex("changes"); strings.Contains(changes, "spex-drill") {
+		t.Errorf("a drill without load has changed the cluster:\n%s", changes)
+	}
+
 	r := s.startSpex("drill", "--agent", "payment=http://"+listen, "--token-file", token, "--count", "2",
 		"--hold", (unconfirmed + time.Second).String(), "--settle", "2s", "--groups", "2", "-o", "json").wait()
 	if r.code != 0 {
 		t.Fatalf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+	if changes := s.spex("changes"); !strings.Contains(changes, "spex-drill") {
+		t.Errorf("the audit log lacks the drill with load:\n%s", changes)
 	}
 	report := decode[drillReport](t, r.stdout)
 	if !report.OK || report.Incomplete != nil || report.Missing != nil || len(report.Faults) != 2 || report.Outside == nil || report.Outside.Count != 0 {
@@ -139,5 +148,30 @@ func TestDrillService(t *testing.T) {
 		if d := f.Deviations.First[0]; d.At < f.End-100 || !strings.HasPrefix(d.Instance, "order-") || !strings.Contains(d.What, "paid --[pay]-> paid") {
 			t.Errorf("%s from %v to %v ms: %+v, want an order that is paid twice once the service runs again", f.Kind, f.Begin, f.End, d)
 		}
+	}
+}
+
+// TestDrillWithoutLoadNeedsSteps: a drill of a service that reports nothing does not pass, and a drill without load breaks no node.
+func TestDrillWithoutLoadNeedsSteps(t *testing.T) {
+	s := startServers(t, 1, "--shards", "2")
+	token, listen := filepath.Join(s.dir, "token"), freePorts(t, 1)[0]
+	if err := os.WriteFile(token, []byte("a token of thirty-two characters\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	agent := &node{name: "idle", client: listen, args: []string{"drill", "agent", "--listen", listen, "--token-file", token, "--", "sleep", "600"}}
+	s.start(agent)
+	t.Cleanup(func() { s.terminate(agent, 30*time.Second) })
+	s.awaitReady(agent, 30*time.Second)
+	drill := func(name, format string) result {
+		return s.startSpex("drill", "--no-load", "--agent", name+"=http://"+listen, "--token-file", token, "--count", "1", "--hold", "0s", "--settle", "0s", "-o", format).wait()
+	}
+	if r := drill("idle", "table"); r.code != 1 || !strings.Contains(r.stdout, "\nNOT PASSED: nothing was checked") {
+		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+	if r := drill("idle", "json"); r.code != 1 || decode[drillReport](t, r.stdout).OK {
+		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+	if r := drill(s.nodes[0].name, "table"); r.code != 2 || !strings.Contains(r.stderr, "this is a node of the cluster") {
+		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
