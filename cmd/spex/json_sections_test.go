@@ -114,7 +114,7 @@ var jsonObjects = []jsonSection{
 	{"Node change", "cluster.NodeChangeJSON", ""},
 	{"Placement change", "cluster.planChangeJSON", ""},
 	{"Settings", "cluster.settingsValuesJSON", ""},
-	{"Drill deviations", "drill.drillFoundJSON", "What [your instances did wrong](../drill.md#which-fault-breaks-your-workflow)."},
+	{"Drill deviations", "drill.drillFoundJSON", "What [your instances did wrong](../drill.md#read-the-result)."},
 }
 
 // usualMeanings explains the fields that have no comment after them, by their names in JSON.

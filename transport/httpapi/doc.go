@@ -7,4 +7,10 @@
 // provides. So deadlines, authentication, limits, metrics and errors are the same as for gRPC
 // clients. This package adds only what HTTP needs: statuses, bounded bodies, protection from slow
 // peers, probes, and the descriptions at /openapi.json and /openapi3.json.
+//
+// The in-process mode of grpc-gateway is not used, because it skips the interceptors and has no streams. The generated handlers
+// have a package of their own, so that programs with the Go client link no HTTP server. OpenAPI 3.0 is converted from 2.0, which
+// the stable generator writes. HTTP has its own listener, off by default: it has its own timeouts and probes, and most clusters
+// have no HTTP clients. Browsers cannot write for pages of other origins, or any web page could write to a server on its
+// reader's machine.
 package httpapi
