@@ -23,12 +23,8 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		if !d.GetFails() || d.GetKind() == triage.Step && d.GetConformance() != client.ConformanceForbidden {
 			continue
 		}
-		what := "DEVIATION: " + d.GetTitle()
-		if d.GetRule() != "" {
-			what = "RULE VIOLATED: " + d.GetRule()
-		}
 		violated = true
-		fmt.Fprintf(c.output, "spextest: %s: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), what, d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
+		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), d.GetTitle(), d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {
 		if b.GetKind() == triage.Held {

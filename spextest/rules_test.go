@@ -37,8 +37,8 @@ func TestRules(t *testing.T) {
 	}{
 		{kilos: "5", want: "equivalent"},
 		{kilos: "31", want: "31 < 30 is false", code: 1},
-		{kilos: "31", partial: "-run", want: "RULE VIOLATED: light", code: 1},
-		{kilos: "31", reportOnly: true, want: "RULE VIOLATED: light"},
+		{kilos: "31", partial: "-run", want: `DEVIATION: rule "light" is broken`, code: 1},
+		{kilos: "31", reportOnly: true, want: `DEVIATION: rule "light" is broken`},
 		{kilos: "many", want: "rule unchecked: light"},
 	} {
 		var out bytes.Buffer

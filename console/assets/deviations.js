@@ -4,7 +4,7 @@ import { h, svg, name } from './dom.js';
 import { ago, count, moment, number } from './format.js';
 import { consequences, instanceLink, link, specLink, step, table } from './parts.js';
 
-export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Overdue rule', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
+export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Missed deadline', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
 export const unsettled = ['back', 'open'];
 export const worstFirst = { only_list: true, order: 'DEVIATION_ORDER_WORST' };
 

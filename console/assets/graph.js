@@ -186,4 +186,4 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   return frame;
 }
 
-export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action is broken or overdue'), h('span.unknown', '◇ unclear or new'));
+export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action has a deviation'), h('span.unknown', '◇ unclear or new'));

@@ -141,7 +141,7 @@ func TestConsole(t *testing.T) {
 		if *images == "" {
 			return
 		}
-		do("picture of "+name, chromedp.Sleep(time.Second))
+		do("picture of "+name, chromedp.MouseClickXY(4, 4), chromedp.Sleep(time.Second)) // the mouse leaves the links
 		if _, err := chromedp.Run(ctx, chromedp.Evaluate[bool]("document.getElementById('notice').hidden = true")); err != nil {
 			t.Fatal(err)
 		}

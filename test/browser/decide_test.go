@@ -107,6 +107,6 @@ func TestNewSteps(t *testing.T) {
 	do := actor(t, ctx)
 	do("overview", chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "1 deviation (1 accepted by on_error)")]`), chromedp.WaitVisible(`//td[contains(., "new step")]`),
 		chromedp.WaitNotPresent(".headline.violates"))
-	do("specification", chromedp.Click(`//td//a[.="order"]`), chromedp.WaitVisible(`//p[contains(., "Its model is sealed")]`), chromedp.WaitVisible(`//p[contains(., "2 of 2 steps of the specification have happened")]`))
+	do("specification", chromedp.Click(`//td//a[.="order"]`), chromedp.WaitVisible(`//p[contains(., "Its model is sealed")]`), chromedp.WaitVisible(`//p[contains(., "2 of 2 transitions have been taken")]`))
 	complaints.check(t)
 }

@@ -93,19 +93,20 @@ export function view({ status, plan }) {
   const well = health(status);
   const groups = [status.catalog, ...status.shards].filter(Boolean);
   const moving = plan ? [...plan.running.map(m => ['now', m]), ...plan.next.map(m => ['next', m])] : [];
+  const measured = status.nodes.some(n => Number(n.space?.total_bytes));
   return h('div', null, headline(well.kind, well.title, [well.line, '.'], well.what ? h('div.aside', null, h('b', null, 'What to do'), h('span', null, well.what), well.run ? h('code', null, well.run) : null) : null),
     shardAdvice(status.shard_advice),
-    h('section', null, h('h2', null, 'Nodes'), table([['Node'], ...zoned ? [['Zone']] : [], ['State'], ['For programs', 'wide'], ['Replicas', 'number'], ['Leads', 'number'], ['Clock', 'number.wide'], ['Disk', 'wide'], ['Version', 'wide']], status.nodes.map(n => ({
+    h('section', null, h('h2', null, 'Nodes'), table([['Node'], ...zoned ? [['Zone']] : [], ['State'], ['For programs', 'wide'], ['Replicas', 'number'], ['Leads', 'number'], ['Clock', 'number.wide'], ...measured ? [['Disk', 'wide']] : [], ['Version', 'wide']], status.nodes.map(n => ({
       key: n.id, class: n.reachable ? '' : 'odd',
       cells: [h('b', null, name(label(status, n))), ...zoned ? [name(n.zone)] : [], n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
-        n.reachable && n.clock_offset ? `${Math.round(parseFloat(n.clock_offset) * 1000)} ms` : '', Number(n.space?.total_bytes) ? `${bytes(n.space.free_bytes)} of ${bytes(n.space.total_bytes)} free` : '', name(n.version)],
+        n.reachable && n.clock_offset ? `${Math.round(parseFloat(n.clock_offset) * 1000)} ms` : '', ...measured ? [Number(n.space?.total_bytes) ? `${bytes(n.space.free_bytes)} of ${bytes(n.space.total_bytes)} free` : ''] : [], name(n.version)],
     })))),
     zoned && (status.zone_risks.length || groups.every(g => g.leader)) ? zones(status) : null,
     h('section', null, h('h2', null, 'What moves', plan?.paused ? h('small', null, 'paused') : null),
       moving.length ? table([['When'], ['Shard'], ['What'], ['Why', 'wide']], moving.slice(0, 30).map(([when, m], i) => ({ key: i, cells: [when, m.shard || 'catalog', moveText(m), name(m.why || '')] }))) : null,
       plan?.waiting.length ? h('ul', null, plan.waiting.slice(0, 10).map(w => h('li', null, name(w.why)))) : null,
       !moving.length && !plan?.waiting.length ? h('p.quiet', null, 'Nothing. Each replica is where it belongs.') : null),
-    h('section', null, h('h2', null, 'Shards', h('small', null, '● leads  ○ follows  ◌ copies  ✕ lost')),
+    h('section', null, h('h2', null, 'Shards', h('small', null, '● leads, ○ follows, ◌ copies, ✕ lost')),
       h('div.scroll', null, table([['Shard'], ...status.nodes.map(n => [label(status, n), 'replica']), ['Survives', 'number'], ['Instances', 'number'], ['Awaiting', 'number.wide'], ['Term', 'number.wide']], groups.map(g => ({
         key: g.id, class: g.leader ? '' : 'odd',
         cells: [g.id || 'catalog', ...status.nodes.map(n => replica(g, n)), g.failure_tolerance ?? '', g.id ? number(g.instances) : '', g.id ? g.awaiting : '', g.term],

@@ -100,7 +100,7 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,
       h('ol.run', null, steps.map((s, n) => line(i.spec, i.spec_version, s, steps[n - 1], longest, query.step === s.seq)))),
-    h('aside', null, h('h2', null, 'Its way'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
+    h('aside', null, h('h2', null, 'Its path'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
     i.positions.length ? h('details.quiet.positions', { 'data-key': 'positions' }, h('summary', null, 'How far its sources are read'),
       i.positions.map(p => h('p', null, name(`${p.source}:${p.major}.${p.minor}`)))) : null,
     command(`spex instance get ${quoted(i.id)}`));

@@ -68,7 +68,7 @@ export function view({ model, learned, stays, found, rules, violated, counts, de
   return h('div', null, h('p.crumbs', null, h('a', { href: link(['specifications']) }, 'Specifications')),
     headline(lookOfAll(found), [name(spec), h('small', null, ` version ${info.spec_version}`)],
       [headlineOf(found), '. ', learned ? `Its model is ${modeOf(info)}${grade}. ` : null,
-        `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} steps of the specification have happened.`]),
+        `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} transitions have been taken.`]),
     missing(found.failures.length ? found : model), s ? null : upgrade(),
     model.warnings.length ? h('details.warnings', { 'data-key': 'warnings', open: model.warnings.length <= 3 }, h('summary', null, `${count(model.warnings.length, 'warning')}${learned ? ' about its model' : ''}`),
       model.warnings.map(text => h('p.why.unknown', null, name(text)))) : null,

@@ -30,7 +30,7 @@ export function view({ specifications: all, total, found }, { query }) {
       clearTimeout(typing);
       typing = setTimeout(() => { location.replace(link(['specifications'], { sort: query.sort, q })); }, 250);
     } }), sort('', 'Deviations first'), sort('name', 'By name')) : null,
-    all.length ? table([['Name'], ['Version', 'number'], ['States', 'number.wide'], ['Steps', 'number.wide'], ['Open or back', 'number'], ['Not checked'], ['Applied', 'wide']], rows.map(s => ({
+    all.length ? table([['Name'], ['Version', 'number'], ['States', 'number.wide'], ['Transitions', 'number.wide'], ['Open or back', 'number'], ['Not checked'], ['Applied', 'wide']], rows.map(s => ({
       key: s.name, class: open.has(s.name) ? 'odd' : '',
       cells: [h('a.main', { href: specLink(s.name) }, name(s.name)), s.version, number(s.states), number(s.transitions), openOf(s.name),
         blind.get(s.name)?.map(b => h('small.unknown', null, name(b.text))), [ago(s.applied_at), s.applied_by && s.applied_by !== 'anonymous' ? h('small', null, 'by ', name(s.applied_by.replace(/^[a-z]+:/, ''))) : null]],
