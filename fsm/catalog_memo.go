@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -19,7 +19,7 @@ const MaxMemos = 1024
 // memos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
 // specifications. So it goes only to make room. The messages are never changed.
 type memos struct {
-	*btree.BTreeG[*statev1.SourceMemo]
+	sorted.Tree[*statev1.SourceMemo]
 }
 
 func newMemos() memos {

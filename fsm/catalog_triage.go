@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,7 +17,7 @@ const MaxDecisions = 20_000
 
 // decisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
 type decisions struct {
-	*btree.BTreeG[*statev1.Decision]
+	sorted.Tree[*statev1.Decision]
 }
 
 func newDecisions() decisions {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -18,7 +18,7 @@ const MaxWatermarks = 64
 // watermarks says how far each source of a specification has read. They count for all its instances, since the step that one of them
 // waits for may come from any. The messages are never changed.
 type watermarks struct {
-	*btree.BTreeG[*statev1.Watermark]
+	sorted.Tree[*statev1.Watermark]
 }
 
 func newWatermarks() watermarks {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/spexio/spex/internal/sys/sorted"
 )
 
 // ErrClosed is the error of a store or a view that was closed.
@@ -15,13 +15,13 @@ var ErrClosed = errors.New("the store of instances is closed")
 type Memory struct {
 	mu sync.RWMutex
 	// tree is nil after Close.
-	tree *btree.BTreeG[Pair]
+	tree sorted.Tree[Pair]
 }
 
 // NewMemory returns an empty store.
 func NewMemory() *Memory {
 	less := func(a, b Pair) bool { return bytes.Compare(a.Key, b.Key) < 0 }
-	return &Memory{tree: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+	return &Memory{tree: sorted.New(less)}
 }
 
 // Get implements Reader.

@@ -25,7 +25,7 @@ const module = "github.com/spexio/spex"
 var pure = []string{
 	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/refusal", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
 	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot",
-	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording",
+	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted",
 }
 
 // impure is what a pure package may not import itself.
@@ -54,6 +54,8 @@ var only = map[string][]string{
 	"github.com/hashicorp/memberlist":     {"cluster/gossip", "internal/testkit/memnet"},
 	"github.com/buraksezer/consistent":    {"ring"},
 	"github.com/spf13/":                   {"cmd/"},
+	// Every importer of a struct with such a tree in it would compile the tree again.
+	"github.com/tidwall/btree": {"internal/sys/sorted"},
 	// Clients must not inherit it.
 	"github.com/grpc-ecosystem/": {"transport/httpapi", "proto/gateway/spex/v1"},
 	"cel.dev/cel-go/":            {"query", "internal/verdict/rules/compile", "internal/ingest/expr", "cmd/spex/internal/typos"},

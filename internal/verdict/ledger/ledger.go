@@ -11,9 +11,9 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/sys/sorted"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -25,7 +25,7 @@ const MaxNamed = 1000
 
 // Ledger has the entries of a shard. The caller must guard it with a lock.
 type Ledger struct {
-	entries *btree.BTreeG[*Entry]
+	entries sorted.Tree[*Entry]
 	// named counts the entries of each group. It is computed from entries.
 	named map[Key]int
 }
@@ -33,7 +33,7 @@ type Ledger struct {
 // New returns an empty ledger.
 func New() Ledger {
 	less := func(a, b *Entry) bool { return a.compare(b.Key) < 0 }
-	return Ledger{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), map[Key]int{}}
+	return Ledger{sorted.New(less), map[Key]int{}}
 }
 
 // group returns the key that counts for the entries which share a bound with k, once they have no room. Steps without a
