@@ -86,7 +86,14 @@ func newModule(t *testing.T, files map[string]string) (dir string, put func(name
 func goCommand(dir string, args ...string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off", "GOPROXY=off")
+	// With other flags for the compiler than this test had, all dependencies would be compiled again.
+	flags := "GOFLAGS=-mod=mod"
+	for flag := range strings.FieldsSeq(os.Getenv("GOFLAGS")) {
+		if strings.HasPrefix(flag, "-gcflags=") || strings.HasPrefix(flag, "-tags=") {
+			flags += " " + flag
+		}
+	}
+	cmd.Env = append(os.Environ(), flags, "GOWORK=off", "GOPROXY=off")
 	return cmd
 }
 
