@@ -62,7 +62,11 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 	s := startServer(t)
 	sh := newShell(s)
 	for _, protocol := range []string{"client", "grpc", "http --http-addr " + s.HTTPAddr()} {
-		for _, load := range []string{"--batch 1", "--batch 3", "--workload orders", "--workload rules", "--workload rules --batch 3"} {
+		loads := []string{"--batch 1", "--batch 3", "--workload orders", "--workload orders --batch 3 --under-way 8", "--workload rules", "--workload rules --batch 3"}
+		if protocol == "client" {
+			loads = append(loads, "--workload orders --mode stream --under-way 8")
+		}
+		for _, load := range loads {
 			flags := "--protocol " + protocol + " " + load
 			sh.env["SPEX_NAMESPACE"] = flags
 			var b bench.ResultJSON
@@ -74,8 +78,11 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			stored := int64(0)
+			stored, unfinished := int64(0), 0
 			for _, in := range list.GetInstances() {
+				if in.GetState() != "delivered" {
+					unfinished++
+				}
 				if len(in.GetUncheckedRules())+len(in.GetBrokenRules()) > 0 || (len(in.GetExpected()) > 0) != (b.Workload == "rules") {
 					t.Errorf("%s: rules of %v", flags, in)
 				}
@@ -83,6 +90,12 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 			}
 			if b.Workload != "orders" {
 				stored -= int64(b.Instances) // they begin before the measurement
+			}
+			if b.UnderWay > 0 {
+				stored -= 0 + 1 + 2 + 3 + 4 + 5 + 6 + 7 // the ages of eight orders before the measurement
+				if unfinished < 2 || unfinished > b.UnderWay {
+					t.Errorf("%s: %d orders are under way", flags, unfinished)
+				}
 			}
 			if b.Errors > 0 || b.Transitions <= 8 || b.Transitions != stored || b.Instances != len(list.GetInstances()) {
 				t.Errorf("%s: %d steps of %d instances are stored, result %+v", flags, stored, len(list.GetInstances()), b)
@@ -105,7 +118,10 @@ func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 		{"--protocol", "http"},
 		{"--protocol", "grpc", "--mode", "async"},
 		{"--http-addr", "127.0.0.1:1"},
-		{"--workload", "orders", "--batch", "2"},
+		{"--workload", "orders", "--mode", "async"},
+		{"--workload", "orders", "--under-way", "63"},
+		{"--under-way", "1000"},
+		{"--metrics-addr", "nowhere"},
 		{"--etcd-ca", "ca.crt"},
 	} {
 		sh.mustRun(t, cli.ExitUsage, append([]string{"bench", "--duration", "1s"}, flags...)...)

@@ -38,6 +38,8 @@ type system struct {
 	isEtcd    bool
 	// profiles is the directory for CPU profiles of the servers, or "" for none.
 	profiles string
+	// underWay is how many orders the loads with orders keep under way.
+	underWay int
 }
 
 // clientFor returns the spex that sends a load. Another build is measured with its own Go client, if its
@@ -132,6 +134,7 @@ func (c *cluster) spexArguments(i int) []string {
 	args := []string{
 		"server", "--name", fmt.Sprintf("n%d", i), "--data-dir", strconv.Itoa(i), "--expect", strconv.Itoa(len(c.ports.client)),
 		"--listen", c.ports.client[i], "--peer-listen", c.ports.peer[i], "--gossip", c.ports.gossip[i], "--http-listen", c.ports.http[i],
+		"--metrics-listen", c.ports.metrics[i],
 	}
 	if len(c.ports.gossip) > 1 {
 		args = append(args, "--join", strings.Join(c.ports.gossip, ","))
@@ -140,7 +143,7 @@ func (c *cluster) spexArguments(i int) []string {
 		args = append(args, strings.Fields(spexSecurity)...)
 	}
 	if c.profiles != "" {
-		args = append(args, "--metrics-listen", c.ports.metrics[i], "--profiles")
+		args = append(args, "--profiles")
 	}
 	return append(args, c.flags...)
 }

@@ -36,6 +36,9 @@ type options struct {
 	keep        string
 	growth      bool
 	shop        int
+	underWay    int
+	together    bool
+	headline    bool
 }
 
 func main() {
@@ -57,6 +60,9 @@ func main() {
 	flag.StringVar(&o.keep, "keep", "", "with --orders: a `directory` beside --dir in which filled servers stay for later runs")
 	flag.BoolVar(&o.growth, "growth", false, "measure idle shards, splits and a cluster that grows; then --rows takes "+strings.Join(growthRows, ",")+", and --orders the sizes that split")
 	flag.IntVar(&o.shop, "shop", 0, "measure how spex ingest adopts this `number` of orders with their child rows, and follows keys")
+	flag.IntVar(&o.underWay, "under-way", 30_000, "the `number` of orders that the rows with orders keep under way")
+	flag.BoolVar(&o.together, "together", false, "load this build and --beside at the same time, which compares their processor time more exactly")
+	flag.BoolVar(&o.headline, "headline", false, "measure the rows of the summary, and then the memory of a server with ten million orders")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -86,6 +92,12 @@ func compare(ctx context.Context, o options) (err error) {
 	}
 	if o.growth {
 		return compareGrowth(ctx, o)
+	}
+	if o.headline {
+		loads, sizes := o, o
+		loads.rows = summary
+		sizes.rows, sizes.orders, sizes.turns, sizes.beside, sizes.besideFlags = "active,cold,memory,limit", cmp.Or(o.orders, "10000000"), 1, "", ""
+		return errors.Join(compareLoads(ctx, loads), compareSizes(ctx, sizes))
 	}
 	if o.orders != "" {
 		return compareSizes(ctx, o)
@@ -123,6 +135,13 @@ func compareLoads(ctx context.Context, o options) error {
 	found := results{}
 	failed := 0
 	for turn := range o.turns {
+		if o.together {
+			logf("turn %d of %d", turn+1, o.turns)
+			if err := measureTogether(ctx, systems, rows, o, turn, found); err != nil {
+				return err
+			}
+			continue
+		}
 		for i := range systems {
 			// Another system begins each turn.
 			s := systems[(turn+i)%len(systems)]
@@ -140,8 +159,9 @@ func compareLoads(ctx context.Context, o options) error {
 	if len(found) == 0 {
 		return errors.New("nothing was measured")
 	}
-	fmt.Printf("Median (lowest to highest) of %d turns of %s, %d cores, %s. Ratios are taken within each turn.\n\n", o.turns, o.duration, runtime.NumCPU(), runtime.Version())
-	fmt.Print(found.tables(rows, systems))
+	fmt.Printf("Median (lowest to highest) of %d turns of %s, %s orders under way, %d cores, %s. Ratios are taken within each turn.\n\n",
+		o.turns, o.duration, thousands(float64(o.underWay)), runtime.NumCPU(), runtime.Version())
+	fmt.Println(found.tables(rows, systems))
 	if failed > 0 {
 		return fmt.Errorf("%d of %d measurements failed, see above", failed, o.turns*len(systems))
 	}
@@ -158,9 +178,9 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	systems := []*system{{name: "Spex", binary: binary, client: binary, flags: strings.Fields(o.flags), profiles: o.profiles}}
+	systems := []*system{{name: "Spex", binary: binary, client: binary, flags: strings.Fields(o.flags), profiles: o.profiles, underWay: o.underWay}}
 	if o.beside != "" || o.besideFlags != "" {
-		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles}
+		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles, underWay: o.underWay}
 		if strings.EqualFold(other.name, systems[0].name) {
 			other.name = "beside"
 		}
@@ -169,7 +189,7 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 		}
 		systems = append(systems, other)
 	}
-	if o.etcd == "" {
+	if o.etcd == "" || o.together {
 		return systems, nil
 	}
 	etcd, version, err := ask(ctx, o.etcd, "--version")
@@ -178,7 +198,7 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 		return systems, nil
 	}
 	name, _, _ := strings.Cut(strings.Replace(version, " Version:", "", 1), "\n")
-	return append(systems, &system{name: name, binary: etcd, client: binary, isEtcd: true}), nil
+	return append(systems, &system{name: name, binary: etcd, client: binary, isEtcd: true, underWay: o.underWay}), nil
 }
 
 // locate returns the absolute path of a program, since it will run in the directory of a cluster.

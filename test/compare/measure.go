@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -48,27 +49,30 @@ func measure(ctx context.Context, s *system, rows []row, o options, turn int, fo
 func (c *cluster) measure(ctx context.Context, rows []row, duration time.Duration, turn int, found results) error {
 	errs := []error{signal.Sleep(ctx, settle)}
 	for _, r := range rows {
-		var f figures
-		var err error
-		if r.name == idle {
-			f.idle, err = c.idle(ctx, max(duration, leastIdle))
-		} else {
-			saved := c.profile(ctx, fmt.Sprintf("%s.%s.turn%d", c.name, r.name, turn+1), duration)
-			if r.ingest == nil {
-				f, err = c.load(ctx, r, duration)
-			} else {
-				f, err = r.ingest(ctx, c, max(int(found[cell{r.plain, c.name}][turn].rate*duration.Seconds()), ingestInstances))
-			}
-			err = errors.Join(err, saved())
-		}
+		f, err := c.measureRow(ctx, r, duration, turn, found[cell{r.plain, c.name}][turn].rate)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("row %s: %w", r.name, err))
 			continue
 		}
 		found.add(cell{r.name, c.name}, turn, f)
-		logf("  %-10s  %s", r.name, f)
+		logf("  %-14s  %s", r.name, f)
 	}
 	return errors.Join(errs...)
+}
+
+// measureRow measures one row. plainRate is the throughput of the row that it is compared with.
+func (c *cluster) measureRow(ctx context.Context, r row, duration time.Duration, turn int, plainRate float64) (f figures, err error) {
+	if r.name == idle {
+		f.idle, err = c.idle(ctx, max(duration, leastIdle))
+		return f, err
+	}
+	saved := c.profile(ctx, fmt.Sprintf("%s.%s.turn%d", c.name, r.name, turn+1), duration)
+	if r.ingest == nil {
+		f, err = c.load(ctx, r, duration)
+	} else {
+		f, err = r.ingest(ctx, c, max(int(plainRate*duration.Seconds()), ingestInstances))
+	}
+	return f, errors.Join(err, saved())
 }
 
 // idle returns how many cores all servers use together without a load.
@@ -100,8 +104,14 @@ func (c *cluster) used() (total time.Duration, err error) {
 // load measures the cluster under one load.
 func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figures, error) {
 	flags := append(strings.Fields(r.flags), "--duration", duration.String())
+	if slices.Contains(flags, "orders") {
+		flags = append(flags, "--under-way", strconv.Itoa(c.underWay))
+	}
 	if !c.isEtcd {
 		flags = append(flags, strings.Fields(r.spexFlags)...)
+		if !c.secure && (c.clientFor(r) == c.client || strings.Contains(c.benchHelp, "--metrics-addr")) {
+			flags = append(flags, "--metrics-addr", strings.Join(c.ports.metrics, ","))
+		}
 		if slices.Contains(flags, "http") {
 			flags = append(flags, "--http-addr", strings.Join(c.ports.http, ","))
 		}
@@ -116,7 +126,7 @@ func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figu
 	if b.Servers != members {
 		return figures{}, fmt.Errorf("only %d of %d servers run", b.Servers, members)
 	}
-	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, servers: b.ServerMicros, client: b.ClientMicros}, nil
+	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, servers: b.ServerMicros, client: b.ClientMicros, bytes: b.ServerBytes}, nil
 }
 
 // bench runs 'spex bench' against servers of the cluster.

@@ -49,7 +49,7 @@ func ingestPostgres(ctx context.Context, c *cluster, steps int) (figures, error)
 		}
 	}
 	syscall.Sync() // its pages must not reach the disk during the syncs of the servers
-	args, err := c.prepareIngest(ctx, "postgres", postgresMapping)
+	args, err := c.prepareIngest(ctx, "postgres", ingestSpec, postgresMapping)
 	if err != nil {
 		return figures{}, err
 	}

@@ -26,12 +26,12 @@ type row struct {
 	needs string
 	// plain names the row that one with ingest is compared with.
 	plain string
-	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took.
+	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took, if there is one.
 	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
 	// secure asks for a cluster with TLS and tokens.
 	secure bool
-	// summary is the figure for the first table; nil if the row is not in it.
-	summary *column
+	// summary has the row's figures for the first table.
+	summary []column
 }
 
 func allRows() []row {
@@ -39,21 +39,26 @@ func allRows() []row {
 		singles = "--concurrency 256 --instances 512"
 		batches = "--concurrency 32 --batch 50 --instances 2000"
 	)
+	cost := []column{rate, serverTime, serverBytes}
+	// The rows with orders come last, since they leave many instances behind.
 	return []row{
 		{name: idle},
-		{name: "1", title: "1 client", flags: "--concurrency 1 --instances 64", summary: &p50},
+		{name: "1", title: "1 client", flags: "--concurrency 1 --instances 64", summary: []column{p50}},
 		{name: "64", title: "64 steps in flight", flags: "--concurrency 64 --instances 512"},
-		{name: "256", title: "256 steps in flight", flags: singles, summary: &rate},
-		{name: "grpc", title: "256 in flight, plain unary gRPC", flags: singles + " --protocol grpc", needs: "--protocol", summary: &serverTime},
-		{name: "http", title: "256 in flight, HTTP", flags: singles + " --protocol http", needs: "--protocol", summary: &serverTime},
+		{name: "256", title: "256 steps in flight", flags: singles, summary: []column{rate, serverTime}},
+		{name: "grpc", title: "256 in flight, plain unary gRPC", flags: singles + " --protocol grpc", needs: "--protocol"},
+		{name: "http", title: "256 in flight, HTTP", flags: singles + " --protocol http", needs: "--protocol"},
 		{name: "tls", title: "256 in flight, TLS and tokens", flags: singles, needs: "--protocol", secure: true},
-		{name: "orders", title: "256 orders in flight", flags: "--concurrency 256 --workload orders", needs: "--workload"},
 		{name: "stream", title: "1,024 in flight, through streams", flags: "--concurrency 1024 --instances 4096", spexFlags: "--mode stream"},
-		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: &rate},
+		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: []column{rate}},
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
 		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
 		{name: "jsonl", title: "spex ingest, JSON Lines", needs: "spex ingest", plain: "mode-batch", ingest: ingestJSONL},
 		{name: "postgres", title: "spex ingest, PostgreSQL", needs: "spex ingest", plain: "mode-batch", ingest: ingestPostgres},
+		{name: "orders", title: "orders, 256 single steps in flight", flags: "--workload orders --concurrency 256", needs: "--under-way", summary: cost},
+		{name: "orders-batch", title: "orders, 32 calls of 50 steps", flags: "--workload orders --concurrency 32 --batch 50", needs: "--under-way", summary: cost},
+		{name: "orders-stream", title: "orders, 1,024 in flight through streams", flags: "--workload orders --concurrency 1024", spexFlags: "--mode stream", needs: "--under-way"},
+		{name: "orders-ingest", title: "orders, spex ingest of JSON Lines", needs: "spex ingest", ingest: ingestOrders, summary: cost},
 	}
 }
 

@@ -15,6 +15,8 @@ type figures struct {
 	// servers and client are the processor time of a step in microseconds: of all servers together, and of
 	// the load generator.
 	servers, client float64
+	// bytes is what all servers together allocate for a step, 0 if unknown.
+	bytes float64
 	// idle is how many cores all servers use together without a load.
 	idle float64
 }
@@ -24,8 +26,8 @@ func (f figures) String() string {
 	if f.rate == 0 {
 		return idleShare.format(idleShare.of(f)) + " " + idleShare.title
 	}
-	return fmt.Sprintf("%s a second, p50 %.2f ms, p99 %.2f ms, servers %.1f µs, client %.1f µs (%.1f cores)",
-		thousands(f.rate), f.p50, f.p99, f.servers, f.client, f.rate*(f.servers+f.client)/1e6)
+	return fmt.Sprintf("%s a second, p50 %.2f ms, p99 %.2f ms, servers %.1f µs, client %.1f µs (%.1f cores), %.1f kB",
+		thousands(f.rate), f.p50, f.p99, f.servers, f.client, f.rate*(f.servers+f.client)/1e6, f.bytes/1000)
 }
 
 // column is one of the figures.
@@ -36,12 +38,13 @@ type column struct {
 }
 
 var (
-	rate       = column{"steps a second", func(f figures) float64 { return f.rate }, thousands}
-	p50        = column{"p50, ms", func(f figures) float64 { return f.p50 }, threeDigits}
-	p99        = column{"p99, ms", func(f figures) float64 { return f.p99 }, threeDigits}
-	serverTime = column{"servers' processor time a step, µs", func(f figures) float64 { return f.servers }, threeDigits}
-	clientTime = column{"client's, µs", func(f figures) float64 { return f.client }, threeDigits}
-	idleShare  = column{"% of a core, each server", func(f figures) float64 { return 100 * f.idle / members }, threeDigits}
+	rate        = column{"steps a second", func(f figures) float64 { return f.rate }, thousands}
+	p50         = column{"p50, ms", func(f figures) float64 { return f.p50 }, threeDigits}
+	p99         = column{"p99, ms", func(f figures) float64 { return f.p99 }, threeDigits}
+	serverTime  = column{"servers' processor time a step, µs", func(f figures) float64 { return f.servers }, threeDigits}
+	clientTime  = column{"client's, µs", func(f figures) float64 { return f.client }, threeDigits}
+	serverBytes = column{"servers allocate a step, kB", func(f figures) float64 { return f.bytes / 1000 }, threeDigits}
+	idleShare   = column{"% of a core, each server", func(f figures) float64 { return 100 * f.idle / members }, threeDigits}
 )
 
 // threeDigits writes a number with as many decimals as fit into three digits.
@@ -98,7 +101,9 @@ func median(values []float64) float64 {
 func (r results) value(c cell, col column) string {
 	var values []float64
 	for _, f := range r[c] {
-		values = append(values, col.of(f))
+		if col.of(f) > 0 { // else it was not measured
+			values = append(values, col.of(f))
+		}
 	}
 	return spread(values, col.format)
 }
@@ -125,7 +130,7 @@ func (r results) tables(rows []row, systems []*system) string {
 	return strings.Join(out, "\n")
 }
 
-// summary has the one figure by which each of the main rows is judged.
+// summary has the figures by which the main rows are judged.
 func (r results) summary(rows []row, systems []*system) [][]string {
 	head := []string{"load", "figure", systems[0].name}
 	for _, s := range systems[1:] {
@@ -133,22 +138,21 @@ func (r results) summary(rows []row, systems []*system) [][]string {
 	}
 	lines := [][]string{head}
 	for _, row := range rows {
-		if row.summary == nil {
-			continue
+		first, title := cell{row.name, systems[0].name}, row.title
+		for _, col := range row.summary {
+			line := []string{title, col.title, r.value(first, col)}
+			for _, s := range systems[1:] {
+				line = append(line, r.ratio(first, cell{row.name, s.name}, col))
+			}
+			lines, title = append(lines, line), ""
 		}
-		first := cell{row.name, systems[0].name}
-		line := []string{row.title, row.summary.title, r.value(first, *row.summary)}
-		for _, s := range systems[1:] {
-			line = append(line, r.ratio(first, cell{row.name, s.name}, *row.summary))
-		}
-		lines = append(lines, line)
 	}
 	return lines
 }
 
 func (r results) details(rows []row, systems []*system) (lines [][]string) {
 	add := func(title, system string, text func(column) string) {
-		lines = append(lines, []string{title, system, text(rate), text(p50), text(p99), text(serverTime), text(clientTime)})
+		lines = append(lines, []string{title, system, text(rate), text(p50), text(p99), text(serverTime), text(clientTime), text(serverBytes)})
 	}
 	add("load", "", func(col column) string { return col.title })
 	for _, row := range rows {
@@ -158,12 +162,7 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			if row.name == idle || r[c] == nil {
 				continue
 			}
-			add(title, s.name, func(col column) string {
-				if row.ingest != nil && (col.title == p50.title || col.title == p99.title) {
-					return "-"
-				}
-				return r.value(c, col)
-			})
+			add(title, s.name, func(col column) string { return r.value(c, col) })
 			title = "" // in the first line of the load only
 			if plain := (cell{row.plain, s.name}); r[plain] != nil {
 				add("", "*ingest / --mode batch*", func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })

@@ -14,7 +14,7 @@ func TestTable(t *testing.T) {
 	}
 	systems := []*system{{name: "Spex"}, {name: "beside"}, {name: "etcd 3"}}
 	found := results{
-		{"256", "Spex"}: {0: {rate: 90, p50: 3, servers: 10}, 1: {rate: 30_000, p50: 1, servers: 30}, 2: {rate: 2000, p50: 2, servers: 20}},
+		{"256", "Spex"}: {0: {rate: 90, p50: 3, servers: 10, bytes: 2500}, 1: {rate: 30_000, p50: 1, servers: 30}, 2: {rate: 2000, p50: 2, servers: 20}},
 		// The second turn has failed, so that of Spex is in no ratio.
 		{"256", "etcd 3"}:  {0: {rate: 900, p50: 4, servers: 100}, 2: {rate: 1000, p50: 8, servers: 40}},
 		{"64", "beside"}:   {0: {rate: 1_234_567, p50: 1.256, p99: 2, servers: 31.6, client: 300}},
@@ -24,13 +24,14 @@ func TestTable(t *testing.T) {
 	const want = `| load | figure | Spex | Spex / beside | Spex / etcd 3 |
 |---|---|---|---|---|
 | 256 steps in flight | steps a second | 2,000 (90 to 30,000) | - | 1.05 (0.10 to 2.00) |
+| | servers' processor time a step, µs | 20.0 (10.0 to 30.0) | - | 0.30 (0.10 to 0.50) |
 
-| load | | steps a second | p50, ms | p99, ms | servers' processor time a step, µs | client's, µs |
-|---|---|---|---|---|---|---|
-| 64 steps in flight | beside | 1,234,567 | 1.26 | 2.00 | 31.6 | 300 |
-| 256 steps in flight | Spex | 2,000 (90 to 30,000) | 2.00 (1.00 to 3.00) | 0.00 (0.00 to 0.00) | 20.0 (10.0 to 30.0) | 0.00 (0.00 to 0.00) |
-| | etcd 3 | 950 (900 to 1,000) | 6.00 (4.00 to 8.00) | 0.00 (0.00 to 0.00) | 70.0 (40.0 to 100) | 0.00 (0.00 to 0.00) |
-| | *Spex / etcd 3* | *1.05 (0.10 to 2.00)* | *0.50 (0.25 to 0.75)* | *-* | *0.30 (0.10 to 0.50)* | *-* |
+| load | | steps a second | p50, ms | p99, ms | servers' processor time a step, µs | client's, µs | servers allocate a step, kB |
+|---|---|---|---|---|---|---|---|
+| 64 steps in flight | beside | 1,234,567 | 1.26 | 2.00 | 31.6 | 300 | - |
+| 256 steps in flight | Spex | 2,000 (90 to 30,000) | 2.00 (1.00 to 3.00) | - | 20.0 (10.0 to 30.0) | - | 2.50 |
+| | etcd 3 | 950 (900 to 1,000) | 6.00 (4.00 to 8.00) | - | 70.0 (40.0 to 100) | - | - |
+| | *Spex / etcd 3* | *1.05 (0.10 to 2.00)* | *0.50 (0.25 to 0.75)* | *-* | *0.30 (0.10 to 0.50)* | *-* | *-* |
 
 | without a load | % of a core, each server |
 |---|---|
@@ -46,7 +47,7 @@ func TestChooseRows(t *testing.T) {
 	if all, err := chooseRows(""); err != nil || len(all) != len(allRows()) {
 		t.Errorf("%d rows, %v", len(all), err)
 	}
-	if rows, err := chooseRows("summary,tls,256"); err != nil || len(rows) != 6 {
+	if rows, err := chooseRows("summary,tls,256"); err != nil || len(rows) != 7 {
 		t.Errorf("the summary and one more: %d rows, %v", len(rows), err)
 	}
 	if rows, err := chooseRows("64,unknown"); err == nil {

@@ -151,13 +151,13 @@ func (c *httpCaller) post(ctx context.Context, path string, body []byte, read fu
 func (c *httpCaller) close() { c.transport.CloseIdleConnections() }
 
 // jsonList encodes an object with one field, a list with an element for each id.
-func jsonList(field string, ids []string, appendElement func(body []byte, id string) []byte) []byte {
-	body := fmt.Appendf(make([]byte, 0, 512*len(ids)), `{"%s":[`, field)
-	for i, id := range ids {
+func jsonList(field string, steps []step, appendElement func(body []byte, s step) []byte) []byte {
+	body := fmt.Appendf(make([]byte, 0, 512*len(steps)), `{"%s":[`, field)
+	for i, s := range steps {
 		if i > 0 {
 			body = append(body, ',')
 		}
-		body = appendElement(body, id)
+		body = appendElement(body, s)
 	}
 	return append(body, "]}"...)
 }

@@ -78,16 +78,16 @@ func (e *etcd) step(ctx context.Context, id string, _ spec.Transition) error {
 	return e.call(ctx, "Put", e.putRequest(id))
 }
 
-// batch sends a transaction with a put for each id. etcd refuses two puts for one key.
-func (e *etcd) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
+// batch sends a transaction with a put for each step. etcd refuses two puts for one key.
+func (e *etcd) batch(ctx context.Context, steps []step) (acknowledged int64, err error) {
 	var txn []byte
-	for _, id := range ids {
-		txn = appendField(txn, 2, appendField(nil, 2, e.putRequest(id))) // TxnRequest.success, RequestOp.request_put
+	for _, s := range steps {
+		txn = appendField(txn, 2, appendField(nil, 2, e.putRequest(s.id))) // TxnRequest.success, RequestOp.request_put
 	}
 	if err := e.call(ctx, "Txn", txn); err != nil {
 		return 0, err
 	}
-	return int64(len(ids)), nil
+	return int64(len(steps)), nil
 }
 
 func (e *etcd) remove(ctx context.Context, id string) error {

@@ -27,14 +27,14 @@ func (e *etcdHTTP) step(ctx context.Context, id string, _ spec.Transition) error
 	return e.gateways.post(ctx, "/v3/kv/put", e.appendPut(make([]byte, 0, 2*etcdValueBytes), id), nil)
 }
 
-func (e *etcdHTTP) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
-	body := jsonList("success", ids, func(body []byte, id string) []byte {
-		return append(e.appendPut(append(body, `{"request_put":`...), id), '}')
+func (e *etcdHTTP) batch(ctx context.Context, steps []step) (acknowledged int64, err error) {
+	body := jsonList("success", steps, func(body []byte, s step) []byte {
+		return append(e.appendPut(append(body, `{"request_put":`...), s.id), '}')
 	})
 	if err := e.gateways.post(ctx, "/v3/kv/txn", body, nil); err != nil {
 		return 0, err
 	}
-	return int64(len(ids)), nil
+	return int64(len(steps)), nil
 }
 
 func (e *etcdHTTP) appendPut(body []byte, id string) []byte {

@@ -122,7 +122,7 @@ func TestEtcdRequests(t *testing.T) {
 	if err := e.begin(ctx, "a"); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := e.batch(ctx, []string{"b", "c"}); n != 2 || err != nil {
+	if n, err := e.batch(ctx, []step{{id: "b"}, {id: "c"}}); n != 2 || err != nil {
 		t.Fatalf("%d puts, %v", n, err)
 	}
 	if want := map[string]int{"a": 256, "b": 256, "c": 256}; !maps.Equal(fake.sizes, want) {

@@ -57,7 +57,7 @@ func TestEtcdOverHTTP(t *testing.T) {
 	members := &endpoints{addrs: []string{gateway.Listener.Addr().String()}, timeout: time.Minute, authorization: "token"}
 	e := newEtcdHTTP(&etcd{members: &grpcCaller{endpoints: members}, value: []byte("value")})
 	defer e.Close()
-	if n, err := e.batch(t.Context(), []string{"a", "b"}); n != 2 || err != nil {
+	if n, err := e.batch(t.Context(), []step{{id: "a"}, {id: "b"}}); n != 2 || err != nil {
 		t.Errorf("%d puts, %v", n, err)
 	}
 	if err := e.begin(t.Context(), "a"); err == nil || !strings.Contains(err.Error(), "no leader") {

@@ -17,15 +17,17 @@ type ResultJSON struct {
 	MaxMillis            float64 `json:"max_ms"`                 // its maximum
 	Errors               int64   `json:"errors"`                 // requests that failed after all retries
 	Seconds              float64 `json:"seconds"`
-	Mode                 string  `json:"mode"`             // how the transitions were sent
-	Protocol             string  `json:"protocol"`         // what carried them: `client`, `grpc` or `http`
-	Workload             string  `json:"workload"`         // `loop`, `orders` or `rules`
-	Concurrency          int     `json:"concurrency"`      // how many were in flight
-	Instances            int     `json:"instances"`        // instances that took them
-	Batch                int     `json:"batch"`            // transitions in each request
-	ClientMicros         float64 `json:"client_cpu_us"`    // processor time of this command for each transition; 0 if unknown
-	ServerMicros         float64 `json:"server_cpu_us"`    // the same of all measured servers together
-	Servers              int     `json:"servers_measured"` // how many servers on this machine were measured
+	Mode                 string  `json:"mode"`               // how the transitions were sent
+	Protocol             string  `json:"protocol"`           // what carried them: `client`, `grpc` or `http`
+	Workload             string  `json:"workload"`           // `loop`, `orders` or `rules`
+	Concurrency          int     `json:"concurrency"`        // how many were in flight
+	Instances            int     `json:"instances"`          // instances that took them
+	Batch                int     `json:"batch"`              // transitions in each request
+	ClientMicros         float64 `json:"client_cpu_us"`      // processor time of this command for each transition; 0 if unknown
+	ServerMicros         float64 `json:"server_cpu_us"`      // the same of all measured servers together
+	Servers              int     `json:"servers_measured"`   // how many servers on this machine were measured
+	ServerBytes          float64 `json:"server_alloc_bytes"` // bytes that the servers of `--metrics-addr` together allocate for each transition; 0 without them
+	UnderWay             int     `json:"under_way"`          // the value of `--under-way`
 }
 
 // result describes a run that took a time by the clock, between two readings of the processor time.
@@ -46,7 +48,8 @@ func (r *run) result(took time.Duration, before, after usage) ResultJSON {
 		Protocol:             string(r.flags.protocol),
 		Workload:             string(r.flags.workload),
 		Concurrency:          r.flags.concurrency,
-		Instances:            len(r.ids),
+		Instances:            len(r.traffic.instances()),
+		UnderWay:             r.flags.underWay,
 		Batch:                r.flags.batch,
 		ClientMicros:         perStep(own),
 		ServerMicros:         perStep(servers),
@@ -68,9 +71,15 @@ func draw(w io.Writer, p cli.Painter, b ResultJSON) {
 	}
 	l.Add("errors", errs)
 	l.Add("processor time", processorTime(b))
+	if b.ServerBytes > 0 {
+		l.Add("allocated", fmt.Sprintf("a step: %.1f kB in the servers", b.ServerBytes/1000))
+	}
 	l.Add("load", fmt.Sprintf("%s, %s", loadOf(b), cli.Plural(b.Instances, "instance")))
 	l.Add("protocol", b.Protocol)
 	l.Add("workload", b.Workload)
+	if b.UnderWay > 0 {
+		l.Add("under way", cli.Plural(b.UnderWay, "order"))
+	}
 	l.Write(w, p)
 }
 

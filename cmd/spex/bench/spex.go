@@ -53,12 +53,12 @@ func (s *spex) step(ctx context.Context, id string, t spec.Transition) error {
 	return ignoreDeviation(err)
 }
 
-func (s *spex) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
-	steps := make([]*spexv1.TransitionRequest, len(ids))
-	for i, id := range ids {
-		steps[i] = s.newStep(id)
+func (s *spex) batch(ctx context.Context, steps []step) (acknowledged int64, err error) {
+	requests := make([]*spexv1.TransitionRequest, len(steps))
+	for i, st := range steps {
+		requests[i] = s.request(st)
 	}
-	results, err := s.TransitionBatch(ctx, steps)
+	results, err := s.TransitionBatch(ctx, requests)
 	acknowledged, failed := countResults(results)
 	return acknowledged, errors.Join(err, failed)
 }
@@ -94,8 +94,13 @@ func (s *spex) finish(ctx context.Context) error {
 	return nil
 }
 
-func (s *spex) newStep(id string) *spexv1.TransitionRequest {
-	return &spexv1.TransitionRequest{Id: id, Action: tick.Action, ToState: tick.To, Data: s.workload.data()}
+// request returns a step as part of a batch or a stream.
+func (s *spex) request(st step) *spexv1.TransitionRequest {
+	r := &spexv1.TransitionRequest{Id: st.id, Action: st.Action, ToState: st.To, Data: s.workload.data()}
+	if st.begins() {
+		r.Begins, r.Spec, r.Meta, r.MinCatalogIndex = true, s.workload.specName(), s.workload.meta(), s.catalogIndex
+	}
+	return r
 }
 
 func newRequestID() string { return uuid.Must(uuid.NewV7()).String() }

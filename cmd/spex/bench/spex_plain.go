@@ -30,13 +30,13 @@ func (s *spexGRPC) begin(ctx context.Context, id string) error {
 }
 
 func (s *spexGRPC) step(ctx context.Context, id string, t spec.Transition) error {
-	return s.servers.call(ctx, spexv1.InstanceService_Transition_FullMethodName, s.request(id, t), new(spexv1.StepResponse))
+	return s.servers.call(ctx, spexv1.InstanceService_Transition_FullMethodName, s.request(step{id: id, Transition: t}), new(spexv1.StepResponse))
 }
 
-func (s *spexGRPC) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
-	req := &spexv1.TransitionBatchRequest{Transitions: make([]*spexv1.TransitionRequest, len(ids))}
-	for i, id := range ids {
-		req.Transitions[i] = s.request(id, tick)
+func (s *spexGRPC) batch(ctx context.Context, steps []step) (acknowledged int64, err error) {
+	req := &spexv1.TransitionBatchRequest{Transitions: make([]*spexv1.TransitionRequest, len(steps))}
+	for i, st := range steps {
+		req.Transitions[i] = s.request(st)
 	}
 	var resp spexv1.TransitionBatchResponse
 	if err := s.servers.call(ctx, spexv1.InstanceService_TransitionBatch_FullMethodName, req, &resp); err != nil {
@@ -45,8 +45,10 @@ func (s *spexGRPC) batch(ctx context.Context, ids []string) (acknowledged int64,
 	return countResults(resp.GetResults())
 }
 
-func (s *spexGRPC) request(id string, t spec.Transition) *spexv1.TransitionRequest {
-	return &spexv1.TransitionRequest{Namespace: s.namespace, Id: id, Action: t.Action, ToState: t.To, RequestId: newRequestID(), Data: s.workload.data()}
+func (s *spexGRPC) request(st step) *spexv1.TransitionRequest {
+	r := s.spex.request(st)
+	r.Namespace, r.RequestId = s.namespace, newRequestID()
+	return r
 }
 
 // spexHTTP sends steps as JSON. The Go client only prepares and cleans up. The names in a step are those of
@@ -82,12 +84,17 @@ func (s *spexHTTP) step(ctx context.Context, id string, t spec.Transition) error
 	return s.servers.post(ctx, s.instances()+"/"+id+"/transitions", body, nil)
 }
 
-func (s *spexHTTP) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
-	body := jsonList("transitions", ids, func(body []byte, id string) []byte {
-		return fmt.Appendf(body, `{"namespace":%q,"id":"%s","action":"%s","to_state":"%s","request_id":"%s"%s}`, s.namespace, id, tick.Action, tick.To, newRequestID(), s.workload.dataJSON())
+func (s *spexHTTP) batch(ctx context.Context, steps []step) (acknowledged int64, err error) {
+	body := jsonList("transitions", steps, func(body []byte, st step) []byte {
+		body = fmt.Appendf(body, `{"namespace":%q,"id":"%s","action":"%s","to_state":"%s","request_id":"%s"%s`, s.namespace, st.id, st.Action, st.To, newRequestID(), s.workload.dataJSON())
+		if st.begins() {
+			meta, _ := json.Marshal(s.workload.meta()) // never fails
+			body = fmt.Appendf(body, `,"begins":true,"spec":"%s","meta":%s,"min_catalog_index":%d`, s.workload.specName(), meta, s.catalogIndex)
+		}
+		return append(body, '}')
 	})
 	err = s.servers.post(ctx, "/v1/transitions:batch", body, func(response []byte) (err error) {
-		acknowledged, err = countJSONResults(response, len(ids))
+		acknowledged, err = countJSONResults(response, len(steps))
 		return err
 	})
 	return acknowledged, err

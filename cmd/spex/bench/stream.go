@@ -25,7 +25,7 @@ func (r *run) sendAsync(ctx context.Context, s *spex) {
 			count() // for the display of the progress
 		}
 		started := r.now()
-		if err := s.TransitionAsync(ctx, r.next(1)[0], tick.Action, tick.To, client.WithData(s.workload.data())); err != nil {
+		if err := s.TransitionAsync(ctx, r.traffic.next().id, tick.Action, tick.To, client.WithData(s.workload.data())); err != nil {
 			// The buffer is full and no server answers: wait until the calls in it have failed.
 			_ = s.Flush(ctx)
 			continue
@@ -54,6 +54,12 @@ func (r *run) sendStreams(ctx context.Context, s *spex) {
 	running.Wait()
 }
 
+// sentStep is a step in a stream, with the time at which it was sent.
+type sentStep struct {
+	step
+	at time.Duration
+}
+
 // sendStream sends steps through one stream until the run ends, or the stream does.
 func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 	stream, err := s.Stream(ctx, client.WithWindow(window))
@@ -64,7 +70,12 @@ func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 	// free has a place for each step that may be sent. The time of a step begins when it has its place.
 	free := make(chan struct{}, window)
 	var mu sync.Mutex
-	started := make(map[string]time.Duration, window) // by request id
+	inFlight := make(map[string]sentStep, window) // by request id
+	defer func() {
+		for _, lost := range inFlight {
+			r.traffic.answered(lost.step, false)
+		}
+	}()
 
 	ctx, cancel := context.WithCancel(ctx)
 	var sending sync.WaitGroup
@@ -78,12 +89,13 @@ func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 			case <-ctx.Done():
 				return
 			}
-			step := s.newStep(r.next(1)[0])
-			step.RequestId = newRequestID()
+			next := r.traffic.next()
+			request := s.request(next)
+			request.RequestId = newRequestID()
 			mu.Lock()
-			started[step.RequestId] = r.now()
+			inFlight[request.RequestId] = sentStep{next, r.now()}
 			mu.Unlock()
-			if _, err := stream.Send(ctx, step); err != nil {
+			if _, err := stream.Send(ctx, request); err != nil {
 				return // Recv returns the reason
 			}
 		}
@@ -97,11 +109,13 @@ func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 			return err
 		}
 		mu.Lock()
-		took := r.now() - started[result.GetRequestId()]
-		delete(started, result.GetRequestId())
+		sent := inFlight[result.GetRequestId()]
+		delete(inFlight, result.GetRequestId())
 		mu.Unlock()
+		took, err := r.now()-sent.at, ignoreDeviation(client.ResultError(result))
+		r.traffic.answered(sent.step, err == nil)
 		<-free
-		if err := ignoreDeviation(client.ResultError(result)); err != nil {
+		if err != nil {
 			r.fail(err)
 			continue
 		}
