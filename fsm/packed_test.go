@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -29,7 +30,7 @@ func TestPacked(t *testing.T) {
 				history: history{first: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
 			}
 			for range rapid.IntRange(0, 2).Draw(rt, "meta") {
-				r.live.meta = append(r.live.meta, &statev1.MetaEntry{Key: names.Draw(rt, "key"), Value: names.Draw(rt, "value")})
+				r.live.meta = rules.Data(rules.AppendField([]byte(r.live.meta), names.Draw(rt, "key"), names.Draw(rt, "value")))
 			}
 			for range rapid.IntRange(0, most).Draw(rt, "steps") {
 				r.live.history.append(step{
@@ -109,21 +110,54 @@ func recordBytes(t testing.TB, r *record) []byte {
 	return b.Bytes()
 }
 
-// TestIdleRecordsArePacked: a shard packs the records that did not change for long, and opens a record that changes.
-func TestIdleRecordsArePacked(t *testing.T) {
-	l, s := newOrders(t, sealed, model.Init("new"), payStep)
-	for n := range 2 * maxOpen {
-		l.do(initCommand(Key{"default", numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: numbered("r", n)}))
+// How many records stay open follows from the memory. Those in use stay open, and a packed one opens for its next step.
+func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
+	const instances = 3000
+	first, busy := Key{"default", "k1"}, Key{"default", "k0"}
+	for _, c := range []struct {
+		cache       int64
+		least, most int
+	}{{32 << 20, instances, instances}, {2 << 20, 1200, 1800}, {1 << 20, 600, 900}} {
+		l, s := newOrders(t, sealed, model.Init("new"), payStep)
+		s.SetCacheBytes(c.cache)
+		for n := range instances {
+			l.do(initCommand(Key{"default", numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: numbered("r", n)}))
+			l.do(initCommand(busy, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r0"}))
+			if cached := s.records.cache[busy]; cached.open == nil {
+				t.Fatalf("cache of %d: the busy record is packed after %d others", c.cache, n)
+			}
+		}
+		if n := openRecords(s); n < c.least || n > c.most {
+			t.Errorf("cache of %d: %d records are open, want %d to %d", c.cache, n, c.least, c.most)
+		}
+		res := l.do(stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "pay"})).(*StepResult)
+		if v, _ := s.Instance(first); res.Ref.Seq != 2 || v.State != "paid" {
+			t.Errorf("got %+v, %+v", res, v)
+		}
+		l.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "r1"}))
 	}
-	if n := openRecords(s); n > maxOpen {
-		t.Errorf("%d records are open", n)
+}
+
+// An instance that reaches a final state leaves the cache with the next write, unless it goes on taking steps there.
+func TestFinishedInstancesLeaveFirst(t *testing.T) {
+	l, s := newOrders(t, learning)
+	running, finished, busy := Key{"default", "running"}, Key{"default", "finished"}, Key{"default", "busy"}
+	for _, key := range []Key{running, finished, busy} {
+		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
 	}
-	first := Key{"default", "k0"}
-	res := l.do(stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "pay"})).(*StepResult)
-	if v, _ := s.Instance(first); res.Ref.Seq != 2 || v.State != "paid" {
-		t.Errorf("got %+v, %+v", res, v)
+	for _, key := range []Key{finished, busy, busy} {
+		l.do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 	}
-	l.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "r0"}))
+	if err := s.records.flush(); err != nil {
+		t.Fatal(err)
+	}
+	if cache := s.records.cache; cache[finished] != nil || cache[running].open == nil || cache[busy].open == nil {
+		t.Errorf("finished %+v, running %+v, busy %+v", cache[finished], cache[running], cache[busy])
+	}
+	if v, _ := s.Instance(finished); v.State != "shipped" || v.Seq != 3 {
+		t.Errorf("got %+v", v)
+	}
 }
 
 // Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.

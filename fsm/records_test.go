@@ -25,7 +25,7 @@ func TestATombstoneFreesItsInstance(t *testing.T) {
 			if packed {
 				w.reload()
 			}
-			note := weak.Make(unsafe.StringData(w.s.record(key).live.meta[0].GetValue()))
+			note := weak.Make(unsafe.StringData(w.s.record(key).live.meta.Map()["note"]))
 			end(w)
 			runtime.GC()
 			if rec := w.s.record(key); rec == nil || rec.live != nil || note.Value() != nil {

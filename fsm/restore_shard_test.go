@@ -14,7 +14,7 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 	s := NewShard()
 	s.applyFollowRestore(&statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING})
 	records := &statev1.RestoredRecords{}
-	for i := range 2 * maxOpen {
+	for i := range 2000 {
 		tombstone := &statev1.InstanceRecord{Key: &statev1.Key{Namespace: "default", Id: fmt.Sprint(i)}}
 		records.Records = append(records.Records, &statev1.Record{Kind: &statev1.Record_Instance{Instance: tombstone}})
 	}
@@ -27,7 +27,7 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 		t.Fatal(res.Err)
 	}
 	s.end()
-	if open := openRecords(s); s.records.len() != 2*maxOpen || open > maxOpen {
+	if open := openRecords(s); s.records.len() != 2000 || open > 0 {
 		t.Errorf("%d of %d records are open", open, s.records.len())
 	}
 }

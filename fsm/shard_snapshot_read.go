@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rows"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -305,7 +306,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 	}
 	if r.GetLive() {
 		rec.live = &instance{
-			incarnation: r.GetIncarnation(), spec: rec.spec, meta: r.GetMeta(), createdAt: r.GetCreatedAt(),
+			incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
 			rows: rows.Memory{Record: r.GetRows()},
@@ -360,4 +361,13 @@ func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 		})
 	}
 	return nil
+}
+
+// metaOfEntries is the inverse of metaEntries.
+func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
+	var meta []byte
+	for _, m := range entries {
+		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
+	}
+	return rules.Data(meta)
 }

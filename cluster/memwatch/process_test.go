@@ -14,6 +14,7 @@ import (
 // Garbage counts as free memory, and memory in use does not.
 func TestProcessMeasuresWhatIsInUse(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	const total, size = 1 << 30, 128 << 20
 	p := NewProcess(Limit{Bytes: total})
 	if soft := p.SoftLimit(); soft >= total || soft < total/2 {
@@ -46,6 +47,7 @@ func TestProcessMeasuresWhatIsInUse(t *testing.T) {
 
 func TestProcessFollowsTheLimitOfItsContainer(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	const file, goLimit = "sys/fs/cgroup/memory.max", 3000 * mib
 	root := tree(t, map[string]string{"proc/meminfo": meminfo, "proc/self/mountinfo": mountV2, "proc/self/cgroup": "0::/\n", file: "1073741824"})
 	synctest.Test(t, func(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Data has the fields of a step: names and values in turn, sorted by name, as a list of texts. Unlike a map, it is one
-// allocation, and the same on every replica.
+// Data has the fields of a step, or the metadata of an instance: names and values in turn, sorted by name, as a list of texts.
+// Unlike a map, it is one allocation, and the same on every replica.
 type Data string
 
-// DataOf encodes fields that spec.CheckData accepts.
+// DataOf encodes fields that spec.CheckData or spec.CheckMeta accepts.
 func DataOf(fields map[string]string) Data {
 	if len(fields) == 0 {
 		return ""
@@ -24,7 +24,7 @@ func DataOf(fields map[string]string) Data {
 		list = append(list, field{name, text})
 	}
 	slices.SortFunc(list, func(a, b field) int { return strings.Compare(a.name, b.name) })
-	b := make([]byte, 0, 128)
+	b := make([]byte, 0, 256)
 	for _, f := range list {
 		b = AppendField(b, f.name, f.text)
 	}
@@ -44,6 +44,26 @@ func (d Data) Map() map[string]string {
 		fields[name] = text
 	}
 	return fields
+}
+
+// Normal returns DataOf(d.Map()), which is d itself if DataOf has made it.
+func (d Data) Normal() Data {
+	last := ""
+	for name := range d.All() {
+		if name <= last {
+			return DataOf(d.Map())
+		}
+		last = name
+	}
+	return d
+}
+
+// Len returns the number of fields.
+func (d Data) Len() (n int) {
+	for range d.All() {
+		n++
+	}
+	return n
 }
 
 // All yields the names and values of the fields.

@@ -64,7 +64,7 @@ func (p *player) begin(words []string) {
 		case "mocked":
 			p.state = p.set.Unknown()
 		default:
-			p.last.Meta = append(p.last.Meta, &statev1.MetaEntry{Key: name, Value: value})
+			p.last.Meta = rules.Data(rules.AppendField([]byte(p.last.Meta), name, value))
 		}
 	}
 }

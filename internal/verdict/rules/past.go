@@ -23,7 +23,7 @@ type Told struct {
 	*statev1.PastPart
 	// Seq is the last step of the instance.
 	Seq  uint64
-	Meta []*statev1.MetaEntry
+	Meta Data
 	// Ever reports whether the instance may have taken an action so far.
 	Ever func(action string) bool
 }

@@ -113,7 +113,7 @@ type Step struct {
 	// Now is the time of the log. Arrived is earlier for a step that was held. EventTime is 0 if the caller gave none.
 	Now, Arrived, EventTime int64
 	Data                    Data
-	Meta                    []*statev1.MetaEntry
+	Meta                    Data
 	// MissingCauses has the requests that the step waited for in vain.
 	MissingCauses []string
 	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.
@@ -152,12 +152,8 @@ func (st *Step) data(field string, t typesv1.DataType) value {
 }
 
 func (st *Step) meta(field string, t typesv1.DataType) value {
-	for _, m := range st.Meta {
-		if m.GetKey() == field {
-			return read(field, m.GetValue(), true, t, 1)
-		}
-	}
-	return read(field, "", false, t, 1)
+	text, ok := st.Meta.get(field)
+	return read(field, text, ok, t, 1)
 }
 
 func read(field, text string, present bool, t typesv1.DataType, seq uint64) value {

@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/verdict/rules"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // The naive evaluator follows docs/rules.md. It keeps no totals, and reads all earlier steps for each operand. Its values are
@@ -270,10 +269,6 @@ func (g author) compareOn(trace []event, meta map[string]string, results map[any
 	if err != nil {
 		g.Fatalf("%s: %v", doc, err)
 	}
-	var entries []*statev1.MetaEntry
-	for k, v := range meta {
-		entries = append(entries, &statev1.MetaEntry{Key: k, Value: v})
-	}
 	set, res, byKey, lost := rules.New(m), rules.Result{}, map[string][]event{}, false
 	for i, step := range trace {
 		var values []any
@@ -295,7 +290,7 @@ func (g author) compareOn(trace []event, meta map[string]string, results map[any
 		} else if step.action == "pay" && when.value(scene{step, meta, nil, true}) != false || g.counted[step.action] {
 			want, lost = append(want, nil), lost || g.counted[step.action]
 		}
-		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, To: step.state, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: entries})
+		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, To: step.state, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: rules.DataOf(meta)})
 		if res.Passed != 0 {
 			got = append(got, true)
 		}
