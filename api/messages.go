@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -152,9 +153,4 @@ func timestampOf(nanos int64) *timestamppb.Timestamp {
 }
 
 // UnixNanos returns t in nanoseconds since 1970, and 0 if t is nil.
-func UnixNanos(t *timestamppb.Timestamp) int64 {
-	if t == nil {
-		return 0
-	}
-	return t.AsTime().UnixNano()
-}
+func UnixNanos(t *timestamppb.Timestamp) int64 { return batch.UnixNanos(t) }

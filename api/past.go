@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -69,18 +67,6 @@ func (c *checks) past(p *typesv1.Past) {
 			c.add(Malformed(fmt.Sprintf("past.steps[%d].action", i), fmt.Sprintf("is %q, which the past does not name", st.Action), "add it to past.actions or past.opening_actions"))
 		}
 	}
-}
-
-// pastPart returns a past as a command has it, and nil for nil.
-func pastPart(p *typesv1.Past) *statev1.PastPart {
-	if p == nil {
-		return nil
-	}
-	part := &statev1.PastPart{Actions: p.Actions, OpeningActions: p.OpeningActions, Continues: p.Continues, More: p.More}
-	for _, st := range p.Steps {
-		part.Steps = append(part.Steps, &statev1.PastRow{Action: st.GetAction(), Data: string(rules.DataOf(st.GetData())), EventTime: UnixNanos(st.GetEventTime()), Once: st.GetOnce()})
-	}
-	return part
 }
 
 // pastIsKnown reports whether a past has no unknown field, much faster than checkKnown.

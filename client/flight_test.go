@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,44 +11,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/spexio/spex/internal/testkit/protofill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
-
-// filled gives every field of a message a value.
-func filled[M proto.Message](t *testing.T, message M) M {
-	value := func(f protoreflect.FieldDescriptor, empty protoreflect.Value) protoreflect.Value {
-		switch v := empty.Interface().(type) {
-		case protoreflect.Message:
-			filled(t, v.Interface())
-			return empty
-		case string:
-			return protoreflect.ValueOf(string(f.Name()))
-		case []byte:
-			return protoreflect.ValueOf([]byte(f.Name()))
-		case bool:
-			return protoreflect.ValueOf(true)
-		default:
-			return protoreflect.ValueOf(reflect.ValueOf(f.Number()).Convert(reflect.TypeOf(v)).Interface())
-		}
-	}
-	m := message.ProtoReflect()
-	for i := range m.Descriptor().Fields().Len() {
-		switch f := m.Descriptor().Fields().Get(i); {
-		case f.IsMap():
-			to := m.Mutable(f).Map()
-			to.Set(value(f, f.MapKey().Default()).MapKey(), value(f, to.NewValue()))
-		case f.IsList():
-			to := m.Mutable(f).List()
-			to.Append(value(f, to.NewElement()))
-		default:
-			m.Set(f, value(f, m.NewField(f)))
-		}
-	}
-	return message
-}
 
 // Every field of a request reaches the server, in each form of call, over a link and without one.
 func TestEveryFieldArrives(t *testing.T) {
@@ -58,7 +24,7 @@ func TestEveryFieldArrives(t *testing.T) {
 		defer net.stop()
 		net.old = old
 		node := net.node("strict:1")
-		begin, step := filled(t, &spexv1.InitInstanceRequest{}), filled(t, &spexv1.TransitionRequest{})
+		begin, step := protofill.All(&spexv1.InitInstanceRequest{}), protofill.All(&spexv1.TransitionRequest{})
 		calls := func() []stepCall { return []stepCall{{init: proto.CloneOf(begin)}, {step: proto.CloneOf(step)}} }
 		c := net.client(t, nil, "strict:1")
 		defer c.Close()

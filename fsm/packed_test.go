@@ -117,7 +117,7 @@ func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 	for _, c := range []struct {
 		cache       int64
 		least, most int
-	}{{32 << 20, instances, instances}, {2 << 20, 1200, 1800}, {1 << 20, 600, 900}} {
+	}{{32 << 20, instances, instances}, {2 << 20, 1000, 1300}, {1 << 20, 500, 650}} { // up to half of the cache, at 800 bytes each
 		l, s := newOrders(t, sealed, model.Init("new"), payStep)
 		s.SetCacheBytes(c.cache)
 		for n := range instances {

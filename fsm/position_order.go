@@ -54,7 +54,7 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 		return false
 	}
 	p := s.spec(rec.live.spec)
-	steps, err := s.planSteps(rec.key, p, rec.live.state, c)
+	steps, err := s.planSteps(nil, rec.key, p, rec.live.state, c)
 	if err != nil || len(steps) == 0 {
 		return err != nil
 	}

@@ -7,7 +7,11 @@ import (
 	"slices"
 )
 
-const chunkLen = 64
+const (
+	chunkLen = 64
+	// usualLen is for how many elements a list has room once it gets its second.
+	usualLen = 8
+)
 
 // List is a list that grows at the end and shrinks at the front. A reader may keep a value of it, because the
 // elements of that value never change: Append writes only beyond the length of older values, and Set copies the chunk
@@ -22,6 +26,9 @@ type List[T any] struct {
 
 // Len returns the number of elements.
 func (c *List[T]) Len() int { return len(c.full)*chunkLen + len(c.tail) - c.skip }
+
+// Room returns for how many elements the list has memory.
+func (c *List[T]) Room() int { return len(c.full)*chunkLen + cap(c.tail) }
 
 // At returns the element at an index below Len. The caller must not change the element.
 func (c *List[T]) At(i int) *T {
@@ -39,6 +46,9 @@ func (c *List[T]) Append(v T) {
 		if len(c.full) > 1 || c.skip > 0 { // the list is long, so the next chunk fills up too
 			c.tail = make([]T, 0, chunkLen)
 		}
+	}
+	if n := len(c.tail); n > 0 && n < usualLen && n == cap(c.tail) {
+		c.tail = append(make([]T, 0, usualLen), c.tail...)
 	}
 	c.tail = append(c.tail, v)
 }

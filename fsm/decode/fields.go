@@ -46,6 +46,10 @@ func (f *Fields) Next() bool {
 		f.Value, n = protowire.ConsumeVarint(f.Data)
 	case protowire.BytesType:
 		f.Bytes, n = protowire.ConsumeBytes(f.Data)
+	case protowire.Fixed32Type:
+		var v uint32
+		v, n = protowire.ConsumeFixed32(f.Data)
+		f.Value = uint64(v)
 	default:
 		return false
 	}

@@ -21,7 +21,7 @@ type index struct {
 	used int
 }
 
-// indexedFrom is the least number of requests for which a window has an index. Fewer are searched one by one.
+// indexedFrom is the least number of requests for which a window has an index. Fewer are searched by their tags, of which it has eight.
 const indexedFrom = 9
 
 // tagOf returns the upper half of a slot for a hash. It is never 0.
