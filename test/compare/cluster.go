@@ -36,6 +36,8 @@ type system struct {
 	benchHelp string
 	flags     []string
 	isEtcd    bool
+	// ingests is set if binary has the command 'ingest'.
+	ingests bool
 	// profiles is the directory for CPU profiles of the servers, or "" for none.
 	profiles string
 	// underWay is how many orders the loads with orders keep under way.

@@ -178,7 +178,7 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	systems := []*system{{name: "Spex", binary: binary, client: binary, flags: strings.Fields(o.flags), profiles: o.profiles, underWay: o.underWay}}
+	systems := []*system{{name: "Spex", binary: binary, client: binary, ingests: true, flags: strings.Fields(o.flags), profiles: o.profiles, underWay: o.underWay}}
 	if o.beside != "" || o.besideFlags != "" {
 		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles, underWay: o.underWay}
 		if strings.EqualFold(other.name, systems[0].name) {
@@ -187,6 +187,8 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 		if other.binary, other.benchHelp, err = ask(ctx, cmp.Or(o.beside, binary), "bench", "--help"); err != nil {
 			return nil, fmt.Errorf("--beside: %w", err)
 		}
+		_, _, err = ask(ctx, other.binary, "ingest", "--help")
+		other.ingests = err == nil
 		systems = append(systems, other)
 	}
 	if o.etcd == "" || o.together {

@@ -31,7 +31,7 @@ func measure(ctx context.Context, s *system, rows []row, o options, turn int, fo
 	var errs []error
 	for _, secure := range []bool{false, true} {
 		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-			return r.secure != secure || r.ingest != nil && (s.isEtcd || s.clientFor(r) != s.binary)
+			return r.secure != secure || r.ingest != nil && !s.ingests
 		})
 		if len(rows) == 0 {
 			continue

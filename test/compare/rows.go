@@ -53,12 +53,12 @@ func allRows() []row {
 		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: []column{rate}},
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
 		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
-		{name: "jsonl", title: "spex ingest, JSON Lines", needs: "spex ingest", plain: "mode-batch", ingest: ingestJSONL},
-		{name: "postgres", title: "spex ingest, PostgreSQL", needs: "spex ingest", plain: "mode-batch", ingest: ingestPostgres},
+		{name: "jsonl", title: "spex ingest, JSON Lines", plain: "mode-batch", ingest: ingestJSONL},
+		{name: "postgres", title: "spex ingest, PostgreSQL", plain: "mode-batch", ingest: ingestPostgres},
 		{name: "orders", title: "orders, 256 single steps in flight", flags: "--workload orders --concurrency 256", needs: "--under-way", summary: cost},
 		{name: "orders-batch", title: "orders, 32 calls of 50 steps", flags: "--workload orders --concurrency 32 --batch 50", needs: "--under-way", summary: cost},
 		{name: "orders-stream", title: "orders, 1,024 in flight through streams", flags: "--workload orders --concurrency 1024", spexFlags: "--mode stream", needs: "--under-way"},
-		{name: "orders-ingest", title: "orders, spex ingest of JSON Lines", needs: "spex ingest", ingest: ingestOrders, summary: cost},
+		{name: "orders-ingest", title: "orders, spex ingest of JSON Lines", ingest: ingestOrders, summary: cost},
 	}
 }
 

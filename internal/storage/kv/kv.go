@@ -9,6 +9,8 @@ const Head = "\x00"
 // Pair is a key with its value. In a Batch, a nil value deletes the key.
 type Pair struct {
 	Key, Value []byte
+	// Rest follows a Value that is not nil. It saves the caller a copy of a long value.
+	Rest string
 	// Removed says that earlier values of the key belong to something that was removed since. An erasure then clears
 	// them from the files, as it does for a deleted key. It does not look for other overwritten values.
 	Removed bool

@@ -72,7 +72,7 @@ func (m *Memory) Write(b Batch) error {
 			continue
 		}
 		// The pairs of a batch share their memory, which one that stays would keep.
-		both := append(append(make([]byte, 0, len(p.Key)+len(p.Value)), p.Key...), p.Value...)
+		both := append(append(append(make([]byte, 0, len(p.Key)+len(p.Value)+len(p.Rest)), p.Key...), p.Value...), p.Rest...)
 		m.tree.Set(Pair{Key: both[:len(p.Key)], Value: both[len(p.Key):]})
 	}
 	return nil

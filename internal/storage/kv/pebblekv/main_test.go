@@ -43,7 +43,8 @@ type content map[string]string
 // batch returns the batch that writes c. The value "-" deletes.
 func (c content) batch() (b kv.Batch) {
 	for _, key := range slices.Sorted(maps.Keys(c)) {
-		p := kv.Pair{Key: []byte(key), Value: []byte(c[key])}
+		half := len(c[key]) / 2
+		p := kv.Pair{Key: []byte(key), Value: []byte(c[key][:half]), Rest: c[key][half:]}
 		if c[key] == "-" {
 			p.Value = nil
 		}
@@ -59,7 +60,7 @@ func (c content) after(b kv.Batch) content {
 		maps.Copy(next, c)
 	}
 	for _, p := range b.Pairs {
-		if next[string(p.Key)] = string(p.Value); p.Value == nil {
+		if next[string(p.Key)] = string(p.Value) + p.Rest; p.Value == nil {
 			delete(next, string(p.Key))
 		}
 	}

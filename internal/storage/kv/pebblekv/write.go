@@ -95,7 +95,7 @@ func divide(pairs []kv.Pair) (parts [][]kv.Pair) {
 		n := sort.Search(len(rest), func(i int) bool { return rest[i].Key[0] != rest[0].Key[0] })
 		size := 0
 		for _, p := range rest[:n] {
-			size += len(p.Key) + len(p.Value)
+			size += len(p.Key) + len(p.Value) + len(p.Rest)
 		}
 		if size < ownTableBytes {
 			small += n
@@ -117,11 +117,13 @@ type table func(*sstable.Writer) error
 
 func tableOf(pairs ...kv.Pair) table {
 	return func(w *sstable.Writer) (err error) {
+		var value []byte
 		for i := 0; i < len(pairs) && err == nil; i++ {
 			if p := pairs[i]; p.Value == nil {
 				err = w.Delete(p.Key)
 			} else {
-				err = w.Set(p.Key, p.Value)
+				value = append(append(value[:0], p.Value...), p.Rest...)
+				err = w.Set(p.Key, value)
 			}
 		}
 		return err
