@@ -167,13 +167,13 @@ func TestWatchShowsAChangeOfAModelOnce(t *testing.T) {
 	late := proto.CloneOf(resp.Reports[0])
 	late.Shard = 17
 	other := proto.CloneOf(late)
-	other.SpecVersion = 2
+	other.SpecVersion, other.ModeRevision = 2, 1 // it has learned nothing
 	resp.Reports = append(resp.Reports, late, other)
 	_, addr := startFakeWatch(t, &spexv1.WatchResponse{Cursor: "begun"}, resp)
 	status, out, _ := runWatch(context.Background(), addr, "--limit", "3")
 	want := `1970-01-01 00:00:00Z  1/2  model_mode   orders  version 1 is sealed, revision 2
 1970-01-01 00:00:00Z  1/3  model_mode   orders  version 1 is sealed, revision 3
-1970-01-01 00:00:00Z  17/2  model_mode   orders  version 2 is sealed, revision 2
+1970-01-01 00:00:00Z  17/2  checking     orders  version 2
 `
 	if status != cli.ExitOK || out != want {
 		t.Errorf("status %d, got\n%swant\n%s", status, out, want)

@@ -35,7 +35,7 @@ func TestSimpleProductHasOneWordForWrong(t *testing.T) {
 	read("instance transition s pay", cli.ExitNo)
 	read("instance get s", cli.ExitOK)
 	read("instance list", cli.ExitOK)
-	read("watch --from oldest --limit 4", cli.ExitOK)
+	read("watch --from oldest --kind initialised,rule_broken,deviation --limit 3", cli.ExitOK)
 	read("log check ../../docs/examples/history.csv ../../docs/examples/order.yaml", cli.ExitNo)
 	var details string
 	for _, id := range deviationIDs.FindAllString(read("deviations", cli.ExitOK), -1) {
