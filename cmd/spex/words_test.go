@@ -15,7 +15,8 @@ var deviationIDs = regexp.MustCompile(`\b[0-9a-f]{10}\b`)
 // A user of "model: specification" reads one noun for what is wrong, and nothing of learned models.
 func TestSimpleProductHasOneWordForWrong(t *testing.T) {
 	foreign := regexp.MustCompile(`(?i)model|seal|verdict|violat|finding|bisimil`)
-	literals := strings.NewReplacer("model: specification", "", "model: learned", "", "docs/models.md", "", "off_model", "", "run_violation", "", "pruned, model_mode", "")
+	// Lines of specifications, and names of fields, kinds and columns, cannot change.
+	literals := strings.NewReplacer("model: specification", "", "model: learned", "", "docs/models.md", "", "off_model", "", "\n  finding  ", "", "run_violation", "", "pruned, model_mode", "")
 	sh := newShell(startServer(t))
 	read := func(line string, status int) string {
 		t.Helper()
