@@ -54,8 +54,8 @@ func WithPosition(p *Position) StepOption {
 	return stepOption(func(c *stepCall) { c.step.Position = proto.CloneOf(p) })
 }
 
-// WithAdopt adopts an unknown instance as one of this specification: in the state of WithFromState, and then the step
-// is judged, or else in the state to which the step leads. For a known instance the step is an ordinary one.
+// WithAdopt adopts an unknown instance as one of this specification, in the state before the step: that of WithFromState, or one that
+// Spex infers. The step is then checked. A known instance takes it as usual, or refuses it if it has another specification.
 func WithAdopt(spec string) StepOption {
 	return stepOption(func(c *stepCall) { c.step.Spec, c.step.Adopt = spec, true })
 }

@@ -279,17 +279,20 @@ func anchors(page string) map[string]bool {
 			code = !code
 		}
 		if heading := strings.TrimLeft(line, "#"); !code && heading != line {
-			heading = strings.ToLower(strings.TrimSpace(heading))
-			found[strings.ReplaceAll(notInAnchor.ReplaceAllString(heading, ""), " ", "-")] = true
+			found[anchor(heading)] = true
 		}
 	}
 	return found
 }
 
+func anchor(heading string) string {
+	heading = strings.ToLower(strings.TrimSpace(heading))
+	return strings.ReplaceAll(notInAnchor.ReplaceAllString(heading, ""), " ", "-")
+}
+
 var notInAnchor = regexp.MustCompile(`[^\w\- ]`)
 
-// TestLinksLeadSomewhere follows the links between the pages that people write, to the
-// heading if they name one.
+// TestLinksLeadSomewhere follows the links of all pages, to the heading if they name one.
 func TestLinksLeadSomewhere(t *testing.T) {
 	links := 0
 	for _, page := range pages(t) {
@@ -311,6 +314,49 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 	if links == 0 {
 		t.Error("found no link")
+	}
+}
+
+// namedPage matches the path of a page, with a quoted heading before it or an anchor behind it. In a Go string, the quotes are escaped.
+var namedPage = regexp.MustCompile(`(?:"([^"\\\n]+)\\?" (?:in|of) )?\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+
+// TestNamedPagesExist checks the pages and headings to which errors, help, comments, the chart, the alerts and the scripts send people.
+func TestNamedPagesExist(t *testing.T) {
+	root := os.DirFS(filepath.Join("..", "..", ".."))
+	// Other directories may have results of builds, so only their Go sources are read.
+	others := regexp.MustCompile(`^(Makefile$|(\.ci|\.github|deploy|docs/examples|examples|proto)/)`)
+	headings := 0
+	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (entry.Name() == ".git" || entry.Name() == "node_modules"):
+			return fs.SkipDir
+		case !entry.Type().IsRegular() || !strings.HasSuffix(name, ".go") && !others.MatchString(name):
+			return nil
+		}
+		for line := range strings.Lines(read(t, name)) {
+			if !strings.Contains(line, "docs/") {
+				continue
+			}
+			for _, m := range namedPage.FindAllStringSubmatch(line, -1) {
+				page, err := fs.ReadFile(root, m[2])
+				if err != nil {
+					t.Errorf("%s names %s, which does not exist", name, m[2])
+				} else if heading := m[1] + m[3]; heading != "" {
+					if headings++; !anchors(string(page))[anchor(heading)] {
+						t.Errorf("%s names the heading %q, which %s lacks", name, heading, m[2])
+					}
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if headings == 0 {
+		t.Error("found no page with a heading")
 	}
 }
 
@@ -345,11 +391,11 @@ func TestNamedTestsExist(t *testing.T) {
 	}
 }
 
-// pages are the pages that people write, from the root.
+// pages are the Markdown pages, written or generated, from the root.
 func pages(t *testing.T) []string {
 	t.Helper()
 	found := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
-	for _, pattern := range []string{"docs/*.md", "docs/contributing/*.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "docs/examples/*/*.md"} {
 		matches, err := fs.Glob(os.DirFS(filepath.Join("..", "..", "..")), pattern)
 		if err != nil || len(matches) == 0 {
 			t.Fatalf("%s: %d files, %v", pattern, len(matches), err)
