@@ -16,9 +16,9 @@ import (
 // its default. A cluster has the same settings.
 type Retention struct {
 	// Reports is how many reports of each class the manager keeps for watches: 100 to
-	// 100,000, by default 10,000. One class has the reports of deviations, violations,
-	// timeouts and lost steps. The other class has the reports of instances that begin or
-	// end, and of models that change their mode.
+	// 100,000, by default 10,000. There are three classes. The first has timeouts, missed
+	// deadlines, unchecked rules and withdrawals. The second has the other deviations, and
+	// lost steps. The third has instances that begin or end, and models that change their mode.
 	Reports uint64
 	// RequestWindow is how long the manager remembers request ids, and tombstones of
 	// deleted and pruned instances: 5 minutes to 30 days, by default 24 hours. The manager

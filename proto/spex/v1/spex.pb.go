@@ -931,14 +931,19 @@ type TransitionRequest struct {
 	Position *v1.Position `protobuf:"bytes,601,opt,name=position,proto3" json:"position,omitempty"`
 	// The specification of the instance; one of another specification is refused. adopt, begins, snapshot and resync need it.
 	Spec string `protobuf:"bytes,602,opt,name=spec,proto3" json:"spec,omitempty"`
-	// Adopt the instance if it is unknown: in from_state, and then the step is judged; else in to_state; else where the action
-	// leads, and if that is not one state, the request is skipped. An adopted instance has deadlines, and the totals of its rules are unchecked.
+	// Adopt the instance if it is unknown: in from_state, and then the step is judged. From feature level 9, Spex also finds the state
+	// before the step by itself where it can, and judges the step: it is the state in which the instance was pruned, or follows from
+	// the action and to_state. Otherwise the instance is adopted in to_state; else where the action leads, and if that is not one state,
+	// the request is skipped. An adopted instance has deadlines. The totals of its rules are unchecked; from level 9, only those
+	// that earlier steps may have changed.
 	// A state that neither the specification nor its model has is forbidden, unless the model is learned and not sealed yet.
 	Adopt bool `protobuf:"varint,603,opt,name=adopt,proto3" json:"adopt,omitempty"`
 	// Skip the request if the instance is unknown, instead of refusing it. To hold it, put __initialisation__ into after.
 	SkipUnknown bool `protobuf:"varint,604,opt,name=skip_unknown,json=skipUnknown,proto3" json:"skip_unknown,omitempty"`
 	// The instance begins, in to_state or else the initial state. This is judged as an initialisation. An action that the initial state allows
-	// is taken as the first step; any other is ignored. For a known instance, the request is a step to that state.
+	// is taken as the first step. From feature level 9, so is an action that the specification allows only in other states, and that step is
+	// forbidden, unless it leads to the initial state and to_state says so. Any other action is ignored, as is that one below level 9, or
+	// with to_state if the model is learned. For a known instance, the request is that step, or else a step to that state.
 	// At most one of begins, snapshot, resync and forget may be set. They ignore adopt, skip_unknown, from_state and after.
 	Begins bool `protobuf:"varint,605,opt,name=begins,proto3" json:"begins,omitempty"`
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
