@@ -110,6 +110,8 @@ func (g Group) WhyNoLeader() string {
 		return Label(g.Names, best) + " was elected, and has not applied its log yet"
 	case lead.GetState() == stateElected:
 		return fmt.Sprintf("%s was elected, but has no majority to commit with: %s", Label(g.Names, best), because)
+	case len(voters) == 0:
+		return "its voters are not known yet: the cluster may still be forming"
 	case able <= len(voters)/2:
 		return fmt.Sprintf("an election needs %d of %d voters, and %s", len(voters)/2+1, len(voters), because)
 	case best == "" && because != "":

@@ -36,3 +36,9 @@ func TestWhyAGroupHasNoLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestWhyAGroupWithoutVotersHasNoLeader(t *testing.T) {
+	if got, want := (Group{}).WhyNoLeader(), "its voters are not known yet: the cluster may still be forming"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
