@@ -48,8 +48,8 @@ func TestChecked(t *testing.T) {
 		forbidden           int // which step, from 1
 	}{
 		{"a part", "the specification allows all that the tests did, 2 transitions\n  the tests have shown 1 of 2 transitions of the specification; missing:\n    shipped --[lose]-> lost\n", "ship", [][2]string{{"ship", "shipped"}}, 0},
-		{"all", "equivalent, 3 transitions\n", "lose", [][2]string{{"ship", "shipped"}, {"lose", "lost"}}, 0},
-		{"forbidden", "FORBIDDEN: new --[lose]-> lost", "lose", [][2]string{{"lose", "lost"}}, 1},
+		{"all", "the specification allows all that the tests did, 3 transitions\n", "lose", [][2]string{{"ship", "shipped"}, {"lose", "lost"}}, 0},
+		{"forbidden", "DEVIATION: new --[lose]-> lost", "lose", [][2]string{{"lose", "lost"}}, 1},
 		{"a wrong state with the same future", `to "lost", not to "found"`, "-> lost", [][2]string{{"ship", "shipped"}, {"lose", "found"}}, 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -58,6 +58,9 @@ func TestChecked(t *testing.T) {
 			code := Run(run, Specs(file), Dir(models), Output(&out), func(c *config) { c.partial = func() string { return "" } })
 			if fails := tc.forbidden > 0; (code != 0) != fails || !strings.Contains(out.String(), tc.report) {
 				t.Errorf("status %d:\n%s", code, out.String())
+			}
+			if text := out.String(); strings.Count(text, `Action "lose"`) != min(tc.forbidden, 1) || strings.Contains(strings.ToLower(text), "equivalent") {
+				t.Errorf("want each forbidden step once, and no word of learned models:\n%s", text)
 			}
 			for i, err := range run.errs {
 				if errors.Is(err, client.ErrDeviationNotEquivalent) != (i+1 == tc.forbidden) {
@@ -68,5 +71,18 @@ func TestChecked(t *testing.T) {
 				t.Errorf("the model is %s, %v", got, err)
 			}
 		})
+	}
+}
+
+func TestForbiddenStepThatOnErrorAcceptsIsPrinted(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "parcel.yaml")
+	const text = "{name: parcel, model: specification, on_error: {deviation_not_equivalent: accept}, transitions: [[new, ship, shipped]]}"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	code := Run(&parcel{t: t, list: [][2]string{{"lose", "lost"}}}, Specs(file), Output(&out), func(c *config) { c.partial = func() string { return "" } })
+	if code != 1 || strings.Count(out.String(), "DEVIATION: new --[lose]-> lost") != 1 {
+		t.Errorf("status %d:\n%s", code, &out)
 	}
 }

@@ -6,11 +6,18 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // ruleGaps has the words for the blind spots that a test can mend.
 var ruleGaps = map[string]string{triage.RuleUnchecked: "rule unchecked", triage.RuleNeverRan: "no test has decided the rule"}
+
+// specStep is a transition of a specification.
+type specStep struct {
+	spec string
+	step model.Transition
+}
 
 // reportDeviations prints the deviations that fail a gate, with their tests, and the rules that checked nothing. It returns whether
 // one of them is wrong whatever the other tests do.
@@ -19,11 +26,15 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 	if err != nil {
 		return false, err
 	}
+	c.told = map[specStep]bool{}
 	for _, d := range resp.GetList() {
 		if !d.GetFails() || d.GetKind() == triage.Step && d.GetConformance() != client.ConformanceForbidden {
 			continue
 		}
 		violated = true
+		if t := d.GetTransition(); d.GetKind() == triage.Step {
+			c.told[specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}] = true
+		}
 		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), d.GetTitle(), d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {

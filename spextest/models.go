@@ -224,17 +224,19 @@ func (c *config) judge(s seen, transitions []model.Transition) (verdict, error) 
 	}
 	// Equivalence is not enough: it ignores the names of states.
 	var text strings.Builder
+	fails := false
 	table := lookup.New(s.spec.Proto())
 	for _, t := range transitions {
 		why, forbidden := s.forbidden[t]
 		if _, reason := table.Find(t); reason != "" && !forbidden {
 			why, forbidden = table.Explain(t, reason), true
 		}
-		if forbidden {
-			fmt.Fprintf(&text, "spextest: %s: FORBIDDEN: %s\n  %s\n", s.spec.Name, t, why)
+		fails = fails || forbidden
+		if forbidden && !c.told[specStep{s.spec.Name, t}] {
+			fmt.Fprintf(&text, "spextest: %s: DEVIATION: %s\n  %s\n", s.spec.Name, t, why)
 		}
 	}
-	if text.Len() > 0 {
+	if fails {
 		return verdict{text: text.String(), fails: true}, nil
 	}
 	return c.compare(s.spec, transitions)
@@ -260,7 +262,7 @@ func (c *config) compare(s *spec.Specification, transitions []model.Transition) 
 	}
 	gap := r.Grade == explain.CoverageGap
 	switch {
-	case !equivalent && checked(s):
+	case checked(s):
 		fmt.Fprintf(&text, "spextest: %s: the specification allows all that the tests did, %d transitions\n", s.Name, len(transitions))
 	case equivalent:
 		fmt.Fprintf(&text, "spextest: %s: equivalent, %d transitions\n", s.Name, len(transitions))

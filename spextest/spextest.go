@@ -133,6 +133,8 @@ type config struct {
 	merge, report bool
 	output        io.Writer
 	partial       func() string
+	// told has the forbidden steps that reportDeviations has printed.
+	told map[specStep]bool
 }
 
 // Dir sets the directory of the models, which has one file for each specification. Run creates
