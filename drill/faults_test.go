@@ -75,7 +75,7 @@ func TestReport(t *testing.T) {
 	}
 	text.Reset()
 	some := NewReport(&s.h, Check(&s.h, &s.final), []Fault{{Kind: Kill, Node: "n1", Error: "no such process"}, {Kind: Kill, Node: "n2"}})
-	want := "THE DRILL WAS NOT HELD AS ASKED: 1 of 2 faults could not be made or undone, the last of them: no such process."
+	want := "THE DRILL COULD NOT FINISH AS REQUESTED: 1 of 2 faults could not be made or undone, the last of them: no such process."
 	if err := some.WriteText(&text); err != nil || !strings.Contains(text.String(), want) || !some.OK || good.Incomplete != "" {
 		t.Errorf("%v\n%s", err, text.String())
 	}
@@ -90,7 +90,7 @@ func TestReport(t *testing.T) {
 	s.op(3).Answer = Answer{}
 	bad := NewReport(&s.h, Check(&s.h, &s.final), nil)
 	text.Reset()
-	if err := bad.WriteText(&text); err != nil || !strings.Contains(text.String(), "PROMISES ARE BROKEN") || !strings.Contains(text.String(), "linearizable: hero") {
+	if err := bad.WriteText(&text); err != nil || !strings.Contains(text.String(), "PROMISES ARE BROKEN by Spex") || strings.Contains(text.String(), "violation") || !strings.Contains(text.String(), "linearizable: hero") {
 		t.Errorf("%v\n%s", err, text.String())
 	}
 	if bad.OK || len(bad.Violations) == 0 || bad.Counts.Operations != len(s.h.Operations) {

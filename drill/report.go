@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // Report is the result of a drill.
@@ -136,7 +137,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	r.writeDeviations(&b)
 	b.WriteString("\n")
 	if r.Incomplete != "" {
-		fmt.Fprintf(&b, "THE DRILL WAS NOT HELD AS ASKED: %s.\n", r.Incomplete)
+		fmt.Fprintf(&b, "THE DRILL COULD NOT FINISH AS REQUESTED: %s.\n", r.Incomplete)
 	}
 	if r.OK {
 		fmt.Fprintf(&b, "Every promise was kept: %d checks, %d instances linearized (the slowest in %s).\n", len(r.Checks), r.Linearized, rounded(r.Slowest))
@@ -144,7 +145,7 @@ func (r *Report) WriteText(w io.Writer) error {
 			b.WriteString("That is about Spex. YOUR INSTANCES DEVIATED during the faults: see above.\n")
 		}
 	} else {
-		fmt.Fprintf(&b, "PROMISES ARE BROKEN: %s, seen by %s.\n", violations(len(r.Violations)), strings.Join(r.Broken(), ", "))
+		fmt.Fprintf(&b, "PROMISES ARE BROKEN by Spex: %s, seen by %s.\n", wording.Count(len(r.Violations), "case"), strings.Join(r.Broken(), ", "))
 	}
 	for i, v := range r.Violations {
 		if i == maxListed {

@@ -178,7 +178,11 @@ func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 }
 
 // gates has the errors of --fail-on-deviation and --fail-on-unchecked. That of a gate that passes is nil.
-type gates struct{ deviation, unchecked error }
+type gates struct {
+	deviation, unchecked error
+	// idle is set if no instance of the user took a step.
+	idle bool
+}
 
 // gates adds to the result what was checked, and decides both gates.
 func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
@@ -200,7 +204,7 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		found.Checked, steps = after.since(d.before)
 		failing, idle, blind = d.failing(found, after), steps == 0, after.unchecked()
 	}
-	if idle {
+	if g.idle = idle; idle {
 		found.Checked = []string{"NOTHING WAS CHECKED: none of your instances took a step during the drill"}
 	}
 	switch {

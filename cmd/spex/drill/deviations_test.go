@@ -109,7 +109,17 @@ func TestWhatADrillHasNotChecked(t *testing.T) {
 		"an older release": {want: "older release"},
 	} {
 		g := (&drillWatch{before: after(1, "")}).decide(&drill.Deviations{Missing: c.missing}, c.after)
+		for _, service := range []bool{false, true} {
+			var text strings.Builder
+			writeResult(&text, &drill.Report{OK: true, Verdict: &drill.Verdict{}, Outages: []drill.Outage{{Fault: drill.Fault{Service: service}}}}, g)
+			if _, end, _ := strings.Cut(text.String(), "Every promise was kept"); strings.Contains(end, "NONE OF YOUR STEPS WAS CHECKED") != (service && name == "no step") {
+				t.Errorf("%s, service %v:\n%s", name, service, &text)
+			}
+		}
 		report := &drill.Report{OK: true}
+		if err := (&drillFlags{}).answer(report, g); err != nil {
+			t.Errorf("%s, without a gate: %v", name, err)
+		}
 		if err := (&drillFlags{failOnDeviation: true}).answer(report, g); (err != nil) != c.deviationFails {
 			t.Errorf("%s, with --fail-on-deviation: %v", name, err)
 		}

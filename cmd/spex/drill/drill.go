@@ -83,8 +83,8 @@ Otherwise the drill finally reads everything and compares it with the responses:
 step may be lost, doubled or out of place, no read may be stale, and the responses about
 each instance must have an order in which all of them are right. The exit status is 1
 when Spex has broken one of these promises. It is 3 when no promise is broken and the
-drill did not run as asked, for example because a fault could not be made; the report
-then says why. A drill that found nothing deletes what it created.
+drill could not finish as requested, for example because a fault could not be made; the
+report then says why. A drill that found nothing deletes what it created.
 
 The drill breaks at most one node or service at a time, which a healthy cluster survives.
 It ends when the cluster is not whole again within --patience, or when a fault cannot be
@@ -266,16 +266,24 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	if cut != nil {
 		report.Incomplete = cut.Error()
 	} else if report.Incomplete != "" {
-		cut = errors.New("the drill did not run as asked: " + report.Incomplete)
+		cut = errors.New("the drill could not finish as requested: " + report.Incomplete)
 	}
 	err = errors.Join(
-		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { _ = report.WriteText(w) }),
+		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { writeResult(w, report, gates) }),
 		f.writeFiles(h, final, verdict, report), cut)
 	no := f.answer(report, gates)
 	if no != nil && err != nil {
 		a.Warnf("%v", err)
 	}
 	return cmp.Or(no, err)
+}
+
+// writeResult writes the report of a drill with load. Its result is about Spex, so the last line says if a service was broken in vain.
+func writeResult(w io.Writer, r *drill.Report, g gates) {
+	_ = r.WriteText(w)
+	if g.idle && slices.ContainsFunc(r.Outages, func(o drill.Outage) bool { return o.Fault.Service }) {
+		cli.Println(w, "That is about Spex. NONE OF YOUR STEPS WAS CHECKED, so the drill says nothing about your services: send them traffic during the drill.")
+	}
 }
 
 // cleanUp deletes what the drill has created, also after an interrupt.
@@ -295,9 +303,9 @@ func cleanUp(ctx context.Context, a *cli.App, w *drill.Workload, patience time.D
 func (f *drillFlags) answer(r *drill.Report, g gates) error {
 	switch {
 	case !r.OK && f.dev != 0:
-		return cli.AnswerNo("the drill found %s; see the data and logs of the cluster", cli.Plural(len(r.Violations), "violation"))
+		return cli.AnswerNo("the drill found %s of Spex; see the data and logs of the cluster", cli.Plural(len(r.Violations), "broken promise"))
 	case !r.OK:
-		return cli.AnswerNo("the drill found %s; the instances are left for you to look at", cli.Plural(len(r.Violations), "violation"))
+		return cli.AnswerNo("the drill found %s of Spex; the instances are left for you to look at", cli.Plural(len(r.Violations), "broken promise"))
 	case f.failOnDeviation && g.deviation != nil:
 		return g.deviation
 	case f.failOnUnchecked:
