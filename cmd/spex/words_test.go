@@ -14,13 +14,13 @@ var deviationIDs = regexp.MustCompile(`\b[0-9a-f]{10}\b`)
 
 // A user of "model: specification" reads one noun for what is wrong, and nothing of learned models.
 func TestSimpleProductHasOneWordForWrong(t *testing.T) {
-	foreign := regexp.MustCompile(`(?i)model|seal|verdict|violat|finding|bisimil`)
+	foreign := regexp.MustCompile(`(?i)model|seal|verdict|violat|finding|bisimil|equivalen|grade|still learning`)
 	// Lines of specifications, and names of fields, kinds and columns, cannot change.
 	literals := strings.NewReplacer("model: specification", "", "model: learned", "", "docs/models.md", "", "off_model", "", "\n  finding  ", "", "run_violation", "", "pruned, model_mode", "")
 	sh := newShell(startServer(t))
 	read := func(line string, status int) string {
 		t.Helper()
-		text := sh.mustRun(t, status, strings.Fields(line)...)
+		text := sh.mustRun(t, status, fields(line)...)
 		if word := foreign.FindString(literals.Replace(text + sh.stderr.String())); word != "" {
 			t.Errorf("spex %s says %q:\n%s%s", line, word, text, &sh.stderr)
 		}
@@ -44,6 +44,30 @@ func TestSimpleProductHasOneWordForWrong(t *testing.T) {
 	}
 	if strings.Count(details, "if the step is right: add it to the specification") != 1 {
 		t.Errorf("want advice for the forbidden step, and none for the rule:\n%s", details)
+	}
+
+	const accept = "model accept sale 'paid --[pay]-> paid' --owner ann --reason fine"
+	for _, flags := range []string{"", " --dry-run", " --dry-run --force"} {
+		if read(accept+flags, cli.ExitNo); !strings.Contains(sh.stderr.String(), "needs --force") {
+			t.Errorf("spex %s does not say what to do: %s", accept+flags, &sh.stderr)
+		}
+	}
+	read(accept+" --force", cli.ExitOK)
+
+	t.Chdir(t.TempDir())
+	s := session{t, sh}
+	s.write("job.yaml", "{name: job, model: specification, on_error: {deviation_not_equivalent: accept}, transitions: [[created, start, active]]}")
+	s.write("jobs.log", `{"job":1,"status":"created"}`+"\n"+`{"job":2,"status":"active"}`+"\n")
+	s.write("jobs.yaml", "{name: jobs, source: {jsonl: {file: jobs.log, state_dir: state}}, steps: [{spec: job, id: e.job, state: e.status}]}")
+	read("spec apply job.yaml", cli.ExitOK)
+	text := strings.Join(strings.Fields(read("ingest jobs.yaml", cli.ExitOK)), " ")
+	for _, want := range []string{"checked 2 ok", "the beginning of an instance that had no record", "in 3 steps"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("spex ingest does not say %q: %s", want, text)
+		}
+	}
+	if text := read("instance transition 2 start active", cli.ExitOK); !strings.Contains(text, "on_error accepts forbidden steps") {
+		t.Errorf("no note says why the step is not rejected:\n%s", text)
 	}
 }
 

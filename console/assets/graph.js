@@ -186,4 +186,5 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   return frame;
 }
 
-export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action has a deviation'), h('span.unknown', '◇ unclear or new'));
+// legend explains the marks. unclear adds the one that learned models need.
+export const legend = unclear => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action has a deviation'), unclear ? h('span.unknown', '◇ unclear or new') : null);

@@ -38,11 +38,13 @@ func TestConformance(t *testing.T) {
 	shows("#/instances", "forbidden", "1 lost step")
 	shows("#/", `held step "pay" is lost`, `timeout in state "cart"`, "then 1 forbidden step", "Jun 2021")
 	shows("#/specifications/order/deviation?version=1&from=cart&action=pay&to=payd", "payd → ship → sent")
+	shows("#/specifications/order", "never taken")
+	holds(t, ctx, "the legend has nothing of learned models", `!document.querySelector('.legend').textContent.includes('unclear')`)
 
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "loan", "transitions": [{"from": "open", "action": "grant", "to": "granted"}, {"from": "open", "action": "deny", "to": "denied"}]}`))
 	n.begin(t, "loan", "l-1")
 	n.step(t, "l-1", "deny", "granted")
-	shows("#/specifications/loan", "1 warning about its model")
+	shows("#/specifications/loan", "1 warning about its model", "unclear or new")
 
 	shop(t, n, "flood", "cart", "pay", "paid")
 	n.begin(t, "flood", "f-1")

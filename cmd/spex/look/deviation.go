@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -186,7 +187,15 @@ func Preview(ctx context.Context, a *cli.App, c *client.Client, acceptance clien
 		return err
 	}
 	out := PreviewJSON{Refusal: resp.GetRefusal(), Before: resp.GetBefore().GetGrade(), After: resp.GetAfter().GetGrade(), Steps: resp.GetSteps(), Instances: resp.Instances}
+	learned := accepting.Learned(ctx, c, acceptance.Review)
 	err = a.Emit(out, func(w io.Writer, _ cli.Painter) {
+		if !learned {
+			cli.Printf(w, "Nothing was changed. %s deviated in this way.\n", cli.Plural(out.Steps, "step"))
+			if out.Instances != nil {
+				cli.Printf(w, "%s now where such a step begins.\n", cli.Plural(*out.Instances, "instance"))
+			}
+			return
+		}
 		cli.Printf(w, "Nothing was changed. Grade of the model before %s, after %s.\n", out.Before, out.After)
 		cli.Printf(w, "%s deviated in this way; they keep their verdicts.\n", cli.Plural(out.Steps, "step"))
 		if out.Instances != nil {
@@ -194,6 +203,9 @@ func Preview(ctx context.Context, a *cli.App, c *client.Client, acceptance clien
 		}
 	})
 	if err == nil && out.Refusal != "" {
+		if !learned && resp.GetAfter() != nil && !resp.GetAfter().GetEquivalent() {
+			return accepting.NeedsForce(acceptance.Spec)
+		}
 		return cli.AnswerNo("%s", out.Refusal)
 	}
 	return err

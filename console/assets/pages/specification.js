@@ -75,7 +75,7 @@ export function view({ model, learned, stays, found, rules, violated, counts, de
     h('div.split', null,
       h('div', null, views ? h('div.choice', null, choice('main', 'Main routes'), choice('deviations', 'Deviations'), choice('all', 'Everything')) : null,
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'The graph has no step that deviates.')
-          : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said, countsNote(counts, spec)),
+          : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(learned || all.some(m => ['unknown', 'new'].includes(m.mark))), said, countsNote(counts, spec)),
       h('aside', null,
         listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known + s.fixed : 0),
         spots.length ? h('details', { 'data-key': 'blind', open: true }, h('summary', null, 'Not checked', h('small', null, number(spots.length))), blindSpots(spots, false)) : null,

@@ -83,7 +83,7 @@ var effectWords = map[string]string{
 }
 
 func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
-	var records, steps, verdicts tallies
+	var records, steps, checked tallies
 	records.add(s.Unmatched, "without a step")
 	records.add(s.Bad, "bad")
 	records.add(s.Incomplete, "incomplete")
@@ -92,13 +92,23 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	}
 	steps.add(s.Refused, "refused")
 	steps.add(s.Waiting, "without an answer")
+	var stored, total uint64
 	for _, conformance := range ingest.Conformances {
-		verdicts.add(s.Conformance[conformance], conformance)
+		checked.add(s.Conformance[conformance], conformance)
+		stored += uint64(s.Conformance[conformance])
+	}
+	for _, spec := range s.Specs {
+		for _, c := range spec.Checked {
+			total += c.Steps
+		}
 	}
 	var l cli.Pairs
 	l.Add("records", records.after(s.Records))
 	l.Add("steps", steps.after(s.Steps))
-	l.Add("verdicts", cmp.Or(strings.Join(verdicts, ", "), "none"))
+	l.Add("checked", cmp.Or(strings.Join(checked, ", "), "none"))
+	if stored > 0 && total > stored {
+		l.Add("note", "the total below also counts earlier steps, and the beginning of an instance that had no record of its own")
+	}
 	if s.OtherMapping > 0 {
 		l.Add("mapping", cli.Cell{Text: fmt.Sprintf("has changed: the records of %s count as they were mapped before, see --read-again", cli.Plural(s.OtherMapping, "step")), Style: cli.Warn})
 	}

@@ -202,7 +202,11 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 	if len(r.BrokenRules) > 0 && !r.Rejected {
 		l.Add("  note", "not rejected: on_error.rule accepts steps that break a rule")
 	} else if r.Conformance == client.ConformanceForbidden && !r.Rejected {
-		l.Add("  note", "not rejected: on_error accepts forbidden steps, or Spex is still learning")
+		note := "not rejected: on_error accepts forbidden steps"
+		if r.Verdict != "deviation_not_equivalent" {
+			note += ", or Spex is still learning"
+		}
+		l.Add("  note", note)
 	}
 	if r.Effect == "adopted" && r.Seq > 1 {
 		l.Add("  note", "the instance was unknown, and was adopted in "+r.FromState+" first")

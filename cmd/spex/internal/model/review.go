@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
 	"github.com/spexio/spex/model"
@@ -122,16 +123,20 @@ day ends, UTC) or a time (2026-12-31T18:00:00Z).`,
 			if flags.dryRun {
 				return look.Preview(cmd.Context(), a, c, acceptance)
 			}
+			learned := accepting.Learned(cmd.Context(), c, review)
 			resp, err := c.AcceptDeviations(cmd.Context(), acceptance)
 			var refused *client.Error
 			if errors.Is(err, client.ErrModelNotEquivalent) && errors.As(err, &refused) {
+				if !learned {
+					return accepting.NeedsForce(review.Spec)
+				}
 				return cli.AnswerNo("%s", refused.Message)
 			}
 			if err != nil {
 				return err
 			}
 			out := acceptedToJSON(resp, acceptance)
-			return a.Emit(out, func(w io.Writer, _ cli.Painter) { drawAccepted(w, out) })
+			return a.Emit(out, func(w io.Writer, _ cli.Painter) { drawAccepted(w, out, learned) })
 		})
 	}
 	return cmd
@@ -158,7 +163,7 @@ func notOver(t time.Time, text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-func drawAccepted(w io.Writer, out acceptedJSON) {
+func drawAccepted(w io.Writer, out acceptedJSON, learned bool) {
 	switch {
 	case !out.Changed:
 		cli.Printf(w, "%s already has them", out.Model.Spec)
@@ -167,12 +172,14 @@ func drawAccepted(w io.Writer, out acceptedJSON) {
 	default:
 		cli.Printf(w, "accepted %s into %s", cli.Plural(out.Added, "transition"), out.Model.Spec)
 	}
-	cli.Printf(w, ", model version %d with %s", out.Model.Version, cli.Plural(out.Model.Transitions, "transition"))
+	if learned {
+		cli.Printf(w, ", model version %d with %s", out.Model.Version, cli.Plural(out.Model.Transitions, "transition"))
+	}
 	if t := time.Time(out.ExpiresAt); out.Changed && !t.IsZero() {
 		cli.Printf(w, ", until %s", cli.ShowSecond(t))
 	}
 	cli.Println(w, "")
-	if out.Before != nil && out.After != nil {
+	if learned && out.Before != nil && out.After != nil {
 		cli.Printf(w, "grade before %s, after %s\n", showModelGrade(out.Before), showModelGrade(out.After))
 	}
 	if out.Changed && time.Time(out.ExpiresAt).IsZero() {
