@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// Between two collections the heap may grow by one part in garbageShare of the limit, but by at most maxGarbage.
-	garbageShare, maxGarbage = 8, 256 << 20
+	// Between two collections the heap may grow by one part in garbageShare of the limit beyond smallLimit, but by at most maxGarbage.
+	// Up to smallLimit there is no room: memory outside the heap grows too between two measurements.
+	garbageShare, smallLimit, maxGarbage = 8, 256 << 20, 256 << 20
 	// It may always double, as by Go's default. maxPercent bounds the heap if its live part grows between two measurements.
 	minPercent, maxPercent = 100, 400
 )
@@ -38,6 +39,6 @@ func (p *pacer) follow(limit, live uint64) {
 }
 
 func gcPercent(limit, live uint64) int {
-	garbage := min(limit/garbageShare, maxGarbage)
+	garbage := min((limit-min(limit, smallLimit))/garbageShare, maxGarbage)
 	return int(min(max(100*garbage/max(live, 1), minPercent), maxPercent))
 }

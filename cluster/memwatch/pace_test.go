@@ -17,8 +17,8 @@ func TestTheHeapGrowsIntoFreeMemory(t *testing.T) {
 		{16384 * mib, 128 * mib, 200},
 		{16384 * mib, 130 * mib, 200}, // no change that matters
 		{16384 * mib, 2000 * mib, 100},
-		{1024 * mib, 64 * mib, 200},
-		{256 * mib, 40 * mib, 100},
+		{1024 * mib, 48 * mib, 200},
+		{256 * mib, 5 * mib, 100},
 	} {
 		p.follow(c.limit, c.live)
 		if got := debug.SetGCPercent(p.percent); got != c.want {
