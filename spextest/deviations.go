@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -20,7 +21,7 @@ type specStep struct {
 }
 
 // reportDeviations prints the deviations that fail a gate, with their tests, and the rules that checked nothing. It returns whether
-// one of them is wrong whatever the other tests do.
+// one of them fails the run whatever the other tests do.
 func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violated bool, err error) {
 	resp, err := m.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true})
 	if err != nil {
@@ -38,14 +39,39 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), d.GetTitle(), d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {
-		if b.GetKind() == triage.Held {
-			fmt.Fprintf(c.output, "spextest: %s\n", b.GetText())
-		} else if gap := ruleGaps[b.GetKind()]; gap != "" {
-			fmt.Fprintf(c.output, "spextest: %s: %s: %s\n", b.GetSpec(), gap, b.GetRule())
+		fails := c.failsFor(b.GetKind())
+		violated = violated || fails
+		prefix := "spextest: "
+		if b.GetSpec() != "" {
+			prefix += b.GetSpec() + ": "
+		}
+		if fails {
+			prefix += "NOT CHECKED: "
+		}
+		switch gap := ruleGaps[b.GetKind()]; {
+		case b.GetKind() == triage.Held:
+			fmt.Fprintf(c.output, "%s%s still held at the end of the tests: report the steps that WithAfter names\n", prefix, wording.Count(b.GetCount(), "step"))
+		case gap != "":
+			fmt.Fprintf(c.output, "%s%s: %s\n", prefix, gap, b.GetRule())
+		case fails:
+			fmt.Fprintf(c.output, "%s%s\n", prefix, b.GetText())
 		}
 		if b.GetExample() != nil {
 			fmt.Fprintf(c.output, "  %s\n  %s\n", b.GetText(), b.GetExample().GetExplanation())
 		}
 	}
 	return violated, nil
+}
+
+// failsFor reports whether a kind of blind spot fails the run.
+func (c *config) failsFor(kind string) bool {
+	switch kind {
+	case triage.Held:
+		return true
+	case triage.Learning: // compareModels checks these steps
+		return false
+	case triage.RuleNeverRan, triage.NoSteps: // tests outside this run may take the steps
+		return c.failUnchecked && c.partial() == "" && c.part == "" && !c.merge
+	}
+	return c.failUnchecked
 }

@@ -49,7 +49,7 @@ func (c *config) writeSeen(all []seen) error {
 		if err := write(path, s.spec.Name, s.transitions); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.output, "spextest: %s: the model stays as it is; what the tests did is in %s\n", s.spec.Name, path)
+		fmt.Fprintf(c.output, "spextest: %s: its .spex file stays as it is; what the tests did is in %s\n", s.spec.Name, path)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func (c *config) compareModels(ctx context.Context, m client.Manager, violated b
 	}
 	stay := (violated || len(several) > 0) && !c.report
 	for _, name := range slices.Sorted(maps.Keys(several)) {
-		fmt.Fprintf(c.output, "spextest: %s: applied in %d versions, so it has no single model: give each test the same specification, or another name\n", name, several[name])
+		fmt.Fprintf(c.output, "spextest: %s: applied in %d versions, so its steps cannot be compared with one of them: give each test the same specification, or another name\n", name, several[name])
 		if err := c.removeSeen(name); err != nil {
 			return 1, err
 		}
@@ -252,6 +252,10 @@ func (c *config) compare(s *spec.Specification, transitions []model.Transition) 
 	if right == nil && checked(s) && len(transitions) == 0 {
 		return verdict{text: fmt.Sprintf("spextest: %s: no test has begun an instance\n", s.Name), gap: true}, nil
 	}
+	if right == nil && checked(s) { // the tests have only adopted instances
+		begin := model.Transition{Action: spec.Initialisation, To: s.InitialState}
+		right, _ = model.System(model.Union(transitions, []model.Transition{begin}), left.Alphabet)
+	}
 	if right == nil {
 		fmt.Fprintf(&text, "spextest: %s: NOT EQUIVALENT: %s\n", s.Name, checker.Explain())
 		return verdict{text: text.String(), fails: c.part == "" || len(transitions) > 0}, nil
@@ -263,6 +267,7 @@ func (c *config) compare(s *spec.Specification, transitions []model.Transition) 
 	gap := r.Grade == explain.CoverageGap
 	switch {
 	case checked(s):
+		countAdopted(r, transitions)
 		fmt.Fprintf(&text, "spextest: %s: the specification allows all that the tests did, %d transitions\n", s.Name, len(transitions))
 	case equivalent:
 		fmt.Fprintf(&text, "spextest: %s: equivalent, %d transitions\n", s.Name, len(transitions))
@@ -273,6 +278,22 @@ func (c *config) compare(s *spec.Specification, transitions []model.Transition) 
 	// Missing steps do not fail the run in two cases. With Shared, another package may take them.
 	// If the manager has checked the steps one by one, the tests need not take every allowed step.
 	return verdict{text: text.String(), fails: !equivalent && !checked(s) && !(gap && c.part != ""), gap: gap}, nil
+}
+
+// countAdopted adds the steps of adopted instances to the coverage, which has only those that can be reached from the initial state.
+func countAdopted(r *explain.Report, transitions []model.Transition) {
+	if r.Coverage == nil {
+		return
+	}
+	missing := r.Coverage.Missing[:0]
+	for _, t := range r.Coverage.Missing {
+		if slices.Contains(transitions, model.Transition{From: t.From, Action: t.Action, To: t.To}) {
+			r.Coverage.Shown++
+		} else {
+			missing = append(missing, t)
+		}
+	}
+	r.Coverage.Missing = missing
 }
 
 // details prints a trace that the specification does not have, and the transitions that no test

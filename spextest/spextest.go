@@ -1,26 +1,28 @@
-// Package spextest checks the steps that the tests of a package take. The tests run with a
-// manager in this process. spextest then compares their steps with the specifications, and
-// writes the steps to .spex files, the models.
+// Package spextest checks the steps that the tests of a package take against your specifications. It runs Spex in the process of the
+// tests, without a server. Pass Manager to the code under test.
 //
 //	func TestMain(m *testing.M) {
-//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml"), spextest.Dir("testdata/spex")))
+//		os.Exit(spextest.Run(m, spextest.Specs("testdata/orders.yaml"), spextest.FailOnUnchecked()))
 //	}
 //
-// The run fails when the tests took a step that a specification forbids, whether or not the
-// policy accepts the step. The report states how model and specification differ, and which
-// transitions of the specification no test has taken.
+// The run fails when the tests took a step that a specification forbids, even if on_error accepts the step. With the line
+// `model: specification`, a step to another state than the one that the specification names is forbidden too. The output also lists the
+// transitions that no test has taken.
 //
 // The run also fails for a forbidden step, a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even
-// if only some of them ran, unless on_error accepts it. Unchecked rules are reported, and do not fail it.
+// if only some of them ran, unless on_error accepts it. Unchecked rules are printed, and fail the run only with FailOnUnchecked.
 //
-// The run fails in the same way when an asynchronous step was refused, for example for an unknown specification or instance: nothing has
-// checked that step. The report names the instance and, if ID made its identifier, the test.
+// The run fails when a step is still held at the end, or an asynchronous step was refused, for example for an unknown specification or
+// instance: nothing has checked that step. A refused synchronous step only returns its error, and does not fail the run.
 //
-// With the line `model: specification`, a step to another state than the one that the specification
-// names is forbidden too. If a specification does not have that line, the program may have more
-// states than the specification. The run then also fails when the tests have not shown everything
-// that the specification allows, since the model is not equivalent to it.
+// # Learned models
 //
+// Without the line `model: specification`, the steps of the tests form a model, which may have more states than the specification. The
+// run then also fails when the tests have not shown everything that the specification allows, since the model is not equivalent to it.
+//
+// # Files
+//
+// With Dir, Run writes the steps of each specification to a .spex file, its model.
 // A run that fails leaves the models of Dir as they are, and so does a run whose tests fail. Such a
 // run writes the steps of its tests to a file beside each model, NAME.spex.seen, which exists until
 // a run passes; the output names the file. A run that leaves tests out (-run, -skip, -short) writes
@@ -131,6 +133,7 @@ type config struct {
 	pictures      string
 	specs         []string
 	merge, report bool
+	failUnchecked bool
 	output        io.Writer
 	partial       func() string
 	// told has the forbidden steps that reportDeviations has printed.
@@ -172,6 +175,11 @@ func Merge() Option { return func(c *config) { c.merge = true } }
 // `go test` of several packages shows the report only with -v.
 func ReportOnly() Option { return func(c *config) { c.report = true } }
 
+// FailOnUnchecked also fails the run if something was not checked, like the flag --fail-on-unchecked of the commands: a rule lacked a
+// value, a rule has decided nothing, or a specification had no step. The last two do not fail a run that leaves tests out or uses Shared
+// or Merge, since other tests may take those steps. ReportOnly overrides this option.
+func FailOnUnchecked() Option { return func(c *config) { c.failUnchecked = true } }
+
 // Draw writes a picture (NAME.svg) of what the tests did to a directory, for each specification. Steps that the
 // specification forbids are marked, and so are its transitions that no test took.
 func Draw(dir string) Option { return func(c *config) { c.pictures = dir } }
@@ -180,8 +188,8 @@ func Draw(dir string) Option { return func(c *config) { c.pictures = dir } }
 func Output(w io.Writer) Option { return func(c *config) { c.output = w } }
 
 // Run runs the tests of m, a *testing.M, and returns the exit status for the process: that of
-// the tests when they failed, 1 when a model is not equivalent to its specification or cannot
-// be written, or when a rule was violated or an asynchronous step refused, else 0.
+// the tests when they failed, 1 when the run fails for a reason that the package's
+// documentation names or a file cannot be written, else 0.
 func Run(m interface{ Run() int }, opts ...Option) int {
 	c := &config{output: os.Stderr, partial: partialRun}
 	for _, o := range opts {
@@ -238,6 +246,9 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	if err := manager.Flush(ctx); err != nil {
 		return code, err
 	}
+	if err := c.decideMerge(); err != nil {
+		return max(code, 1), err
+	}
 	violated, err := c.reportDeviations(ctx, manager.(client.Triager))
 	if err != nil {
 		return code, err
@@ -246,15 +257,17 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 		code = max(code, 1)
 	}
 	if code != 0 {
-		fmt.Fprintln(c.output, "spextest: the tests failed, so the models stay as they are")
+		if c.dir != "" {
+			fmt.Fprintf(c.output, "spextest: the tests failed, so the .spex files in %s stay as they are\n", c.dir)
+		}
 		all, _, err := gather(ctx, manager)
 		return code, errors.Join(err, c.writeSeen(all))
 	}
-	if err := c.decideMerge(); err != nil {
-		return 1, err
-	}
 	if why := c.partial(); why != "" && !c.merge {
-		fmt.Fprintf(c.output, "spextest: only a part of the tests ran (%s), so the models stay as they are and are not checked; set %s=1 to add the steps to them\n", why, mergeVariable)
+		fmt.Fprintf(c.output, "spextest: only a part of the tests ran (%s), so the transitions that no test took are not checked\n", why)
+		if c.dir != "" {
+			fmt.Fprintf(c.output, "  The .spex files in %s stay as they are; set %s=1 to add the steps to them.\n", c.dir, mergeVariable)
+		}
 		if violated && !c.report { // unlike a model, a rule needs no other test
 			return 1, nil
 		}
@@ -289,7 +302,7 @@ func (c *config) decideMerge() error {
 	}
 	c.merge = asked && c.dir != ""
 	if asked && !c.merge {
-		fmt.Fprintln(c.output, "spextest: there are no models to merge with: give spextest.Run the option Dir")
+		fmt.Fprintln(c.output, "spextest: there are no files to merge with: give spextest.Run the option Dir")
 	}
 	return nil
 }

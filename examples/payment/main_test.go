@@ -8,7 +8,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	os.Exit(spextest.Run(m, spextest.Specs("payment.yaml")))
+	os.Exit(spextest.Run(m, spextest.Specs("payment.yaml"), spextest.FailOnUnchecked()))
 }
 
 func TestCharge(t *testing.T) {
