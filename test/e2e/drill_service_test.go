@@ -117,6 +117,9 @@ func TestDrillService(t *testing.T) {
 
 	// A short pause does no harm, and a drill without load writes nothing.
 	s.spex("drill", "--no-load", "--agent", "payment=http://"+listen, "--token-file", token, "--count", "1", "--faults", "pause", "--hold", "100ms", "--settle", "2s")
+	if r := s.startSpex("drill", "--no-load", "--namespace", "other", "--agent", "payment=http://"+listen, "--token-file", token, "--count", "1", "--faults", "pause", "--hold", "100ms", "--settle", "1s").wait(); r.code != 1 || !strings.Contains(r.stdout, `none of your instances in namespace "other"`) {
+		t.Errorf("the steps of another namespace count: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
 	if changes := s.spex("changes"); strings.Contains(changes, "spex-drill") {
 		t.Errorf("a drill without load has changed the cluster:\n%s", changes)
 	}

@@ -41,6 +41,10 @@ type drillWatch struct {
 	// options reach the cluster, and before is how its specifications stood when the drill began.
 	options client.Options
 	before  *standing
+	// only is the one namespace that counts, or "" if all do.
+	only string
+	// open has a line for each specification whose deadlines were open when the last window ended.
+	open []string
 
 	// Until the method end returns, the fields below belong to the goroutine of the watch.
 
@@ -66,8 +70,9 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	d.since = since
 	options := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: f.patience, AttemptTimeout: cli.MinAttempt}
 	a.Identify(&options)
+	d.only = f.only
 	var err error
-	if d.before, err = readStanding(ctx, options); err != nil {
+	if d.before, err = readStanding(ctx, options, d.only); err != nil {
 		d.before, d.missing = nil, err.Error()
 	}
 	d.options = options
@@ -77,7 +82,7 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	}
 	began := make(chan struct{})
 	opts := client.WatchOptions{
-		AllNamespaces: true, Kinds: drillKinds, Heartbeat: drillHeartbeat,
+		AllNamespaces: d.only == "", Kinds: drillKinds, Heartbeat: drillHeartbeat,
 		OnProgress: func(client.WatchProgress) {
 			if began != nil {
 				close(began)
@@ -182,6 +187,10 @@ type gates struct {
 	deviation, unchecked error
 	// idle is set if no instance of the user took a step.
 	idle bool
+	// dead says which services did not run at the end, or could not be asked. It fails both gates.
+	dead error
+	// open is set if deadlines or timeouts were not judged. That fails no gate: under traffic, some are always open.
+	open bool
 }
 
 // gates adds to the result what was checked, and decides both gates.
@@ -189,7 +198,7 @@ func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
 	if d.before == nil {
 		return d.decide(found, nil)
 	}
-	after, err := readStanding(ctx, d.options)
+	after, err := readStanding(ctx, d.options, d.only)
 	if err != nil {
 		after, found.Missing = nil, cmp.Or(found.Missing, err.Error())
 	}
@@ -205,14 +214,15 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		failing, idle, blind = d.failing(found, after), steps == 0, after.unchecked()
 	}
 	if g.idle = idle; idle {
-		found.Checked = []string{"NOTHING WAS CHECKED: none of your instances took a step during the drill"}
+		found.Checked = append(found.Checked, "NOTHING WAS CHECKED: "+d.noStep())
 	}
+	found.Checked, g.open = append(found.Checked, d.open...), len(d.open) > 0
 	switch {
 	case found.Missing != "":
 		g.deviation = fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
 		g.unchecked = cli.AnswerNo("not everything was checked: %s", found.Missing)
 	case idle:
-		g.deviation = cli.AnswerNo("nothing was checked: none of your instances took a step during the drill")
+		g.deviation = cli.AnswerNo("nothing was checked: %s", d.noStep())
 		g.unchecked = g.deviation
 	case blind != "":
 		g.unchecked = cli.AnswerNo("%s", blind)
@@ -221,6 +231,15 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		g.deviation = cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
 	}
 	return g
+}
+
+// noStep says that no step was checked.
+func (d *drillWatch) noStep() string {
+	where := ""
+	if d.only != "" {
+		where = fmt.Sprintf(" in namespace %q", d.only)
+	}
+	return "none of your instances" + where + " took a step during the drill (beginnings do not count)"
 }
 
 // failing counts the deviations during faults that the list does not excuse. Those that were only counted are excused if all are.

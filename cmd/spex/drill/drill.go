@@ -41,6 +41,8 @@ type drillFlags struct {
 	noLoad       bool
 	compare      bool
 	patience     time.Duration
+	// only is the namespace that the user has given to a drill without load, or "". With load, that namespace is the drill's own.
+	only string
 	// failOnDeviation makes the answer "no" if an instance of the user deviated during a fault.
 	failOnDeviation bool
 	// failOnUnchecked makes it "no" if a specification of the user has a blind spot.
@@ -77,7 +79,9 @@ from the beginning of the fault until --settle after everything ran again.
 
 With --no-load the drill breaks only such services. It starts no clients, writes nothing to
 the cluster, and does not check Spex itself. It implies --fail-on-deviation, and also ends
-with status 1 unless a step of yours was checked after each fault.
+with status 1 unless a step of yours was checked after each fault, and all services
+run at the end. The beginning of an instance does not count as such a step. With --namespace
+or SPEX_NAMESPACE only that namespace counts; otherwise all do.
 
 Otherwise the drill finally reads everything and compares it with the responses: no acknowledged
 step may be lost, doubled or out of place, no read may be stale, and the responses about
@@ -107,6 +111,9 @@ undone.`,
 			if f.noLoad {
 				if err := f.checkNoLoad(cmd.Flags().Changed); err != nil {
 					return err
+				}
+				if cmd.Flags().Changed("namespace") || a.Env("SPEX_NAMESPACE") != "" {
+					f.only = a.Namespace()
 				}
 				return runWithoutLoad(cmd.Context(), a, f)
 			}
@@ -248,6 +255,9 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 		return err
 	}
 	evidence = true
+	if watch != nil {
+		watch.findOpen(context.WithoutCancel(ctx), faults)
+	}
 	a.Notef("drill: reading %s", cli.Plural(h.Counts().Instances, "instance"))
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.patience)
 	defer cancel()
@@ -262,6 +272,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	if watch != nil {
 		report.Deviations = watch.result(report)
 		gates = watch.gates(last, report.Deviations)
+		gates.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
 	}
 	if cut != nil {
 		report.Incomplete = cut.Error()
@@ -283,6 +294,9 @@ func writeResult(w io.Writer, r *drill.Report, g gates) {
 	_ = r.WriteText(w)
 	if g.idle && slices.ContainsFunc(r.Outages, func(o drill.Outage) bool { return o.Fault.Service }) {
 		cli.Println(w, "That is about Spex. NONE OF YOUR STEPS WAS CHECKED, so the drill says nothing about your services: send them traffic during the drill.")
+	}
+	if g.dead != nil {
+		cli.Printf(w, "YOUR SERVICES HAVE NOT PASSED: %v.\n", g.dead)
 	}
 }
 
@@ -308,6 +322,8 @@ func (f *drillFlags) answer(r *drill.Report, g gates) error {
 		return cli.AnswerNo("the drill found %s of Spex; the instances are left for you to look at", cli.Plural(len(r.Violations), "broken promise"))
 	case f.failOnDeviation && g.deviation != nil:
 		return g.deviation
+	case (f.failOnDeviation || f.failOnUnchecked) && g.dead != nil:
+		return g.dead
 	case f.failOnUnchecked:
 		return g.unchecked
 	}

@@ -41,6 +41,9 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	if nodes := breaker.Nodes(); len(nodes) > 0 {
 		return cli.Usagef("--agent %s: this is a node of the cluster, and only the drill's own clients can check a node: leave out this agent, or --no-load", nodes[0])
 	}
+	if f.only != "" {
+		a.Notef("drill: only the steps and deviations of namespace %q count", f.only)
+	}
 	start := a.Now()
 	watch, err := watchDeviations(ctx, a, f, addrs, func(t time.Time) (time.Duration, bool) { return t.Sub(start), true })
 	if err != nil {
@@ -59,7 +62,7 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 			printFault(a, fault)
 		},
 		steps: func() (uint64, error) {
-			now, err := readStanding(last, watch.options)
+			now, err := readStanding(last, watch.options, watch.only)
 			if err != nil || now == nil {
 				return 0, fmt.Errorf("count your steps: %w", cmp.Or(err, errors.New("the server runs an older release")))
 			}
@@ -73,13 +76,19 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	for _, fault := range d.faults {
 		report.Outages = append(report.Outages, drill.Outage{Fault: fault})
 	}
+	watch.findOpen(last, d.faults)
 	_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps are still on their way
 	report.Deviations = watch.result(report)
-	result := d.conclude(report, watch.gates(last, report.Deviations), cut)
+	g := watch.gates(last, report.Deviations)
+	g.dead = checkServices(last, breaker, report.Deviations)
+	result := d.conclude(report, g, cut)
 	return errors.Join(result, a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) {
 		_ = report.WriteText(w)
 		if result == nil {
 			cli.Printf(w, "PASSED: steps were checked after each fault, and no deviation during the faults fails the drill.\n")
+			if g.open {
+				cli.Println(w, "The deadlines and timeouts that were still open are not part of this result: see NOT JUDGED above.")
+			}
 		} else {
 			cli.Printf(w, "NOT PASSED: %v.\n", result)
 		}
@@ -159,7 +168,7 @@ func (d *serviceDrill) inject(ctx context.Context, fault *drill.Fault) (steps ui
 func (d *serviceDrill) conclude(r *drill.Report, g gates, cut error) error {
 	var idle, unchecked error
 	for _, fault := range d.idle {
-		r.Deviations.Checked = append(r.Deviations.Checked, "NOTHING WAS CHECKED after "+fault)
+		r.Deviations.Checked = append(r.Deviations.Checked, "NOTHING WAS CHECKED after "+fault+" (beginnings do not count)")
 		idle = cli.AnswerNo("nothing was checked after %d of %s: send your services traffic during the drill, or give a longer --settle", len(d.idle), cli.Plural(len(d.faults), "fault"))
 	}
 	if d.flags.failOnUnchecked {
@@ -168,7 +177,10 @@ func (d *serviceDrill) conclude(r *drill.Report, g gates, cut error) error {
 	if cut != nil {
 		r.Incomplete = cut.Error()
 	}
-	result := cmp.Or(g.deviation, cut, idle, unchecked)
+	result := cmp.Or(g.deviation, cut, g.dead, idle, unchecked)
+	if g.idle && cut == nil {
+		result = cmp.Or(g.dead, result) // it explains why no step came
+	}
 	r.OK = result == nil
 	return result
 }

@@ -21,7 +21,8 @@ type standing struct {
 	lists map[specName]*spexv1.ListDeviationsResponse
 }
 
-func readStanding(ctx context.Context, options client.Options) (*standing, error) {
+// readStanding reads the namespace only, or all of them if that is "".
+func readStanding(ctx context.Context, options client.Options, only string) (*standing, error) {
 	s := &standing{lists: map[specName]*spexv1.ListDeviationsResponse{}}
 	var namespaces *spexv1.ListNamespacesResponse
 	err := inNamespace(ctx, options, options.Namespace, func(c *client.Client) (err error) {
@@ -32,6 +33,9 @@ func readStanding(ctx context.Context, options client.Options) (*standing, error
 		return nil, nil
 	}
 	for _, n := range namespaces.GetNamespaces() {
+		if only != "" && n.GetName() != only {
+			continue
+		}
 		err = errors.Join(err, inNamespace(ctx, options, n.GetName(), func(c *client.Client) error { return s.read(ctx, c, n) }))
 	}
 	return s, err
@@ -67,18 +71,22 @@ func (s *standing) read(ctx context.Context, c *client.Client, n *spexv1.Namespa
 	return nil
 }
 
-func (s *standing) steps(key specName) (n uint64) {
+func (s *standing) counts(key specName) (steps, instances uint64) {
 	for _, c := range s.lists[key].GetChecked() {
-		n += c.GetSteps()
+		steps, instances = steps+c.GetSteps(), instances+c.GetInstances()
 	}
-	return n
+	return steps, instances
 }
 
-// since says for each specification what was checked since an earlier standing, and how it stands. It also returns the sum of the steps.
+// since says for each specification what was checked since an earlier standing, and how it stands. It also returns the sum of the steps
+// without the beginnings: a service whose transitions are all refused still begins instances. The list does not count beginnings, so the
+// new instances stand for them, which is exact unless instances are adopted.
 func (s *standing) since(before *standing) (lines []string, steps uint64) {
 	for _, key := range s.specs {
-		n := s.steps(key) - min(before.steps(key), s.steps(key))
-		if steps += n; n > 0 {
+		oldSteps, oldInstances := before.counts(key)
+		n, begun := s.counts(key)
+		n, begun = n-min(oldSteps, n), begun-min(oldInstances, begun)
+		if steps += n - min(begun, n); n > 0 {
 			lines = append(lines, fmt.Sprintf("%s/%s: %s during the drill. In all: %s", key.namespace, key.name, wording.Count(n, "step"), s.lists[key].GetSummary().GetHeadline()))
 		}
 	}
