@@ -127,3 +127,14 @@ func logTimesSession(s session) {
 	s.says("model deviation timed 'granted --[ask]-> asked'", 0, "since 2016-03-01", "l4 3 2016-03-01")
 	s.says("watch --spec timed --from oldest --kind deviation --limit 1", 0, "2016-03-01", "the cluster received it")
 }
+
+func TestRetriesOfStepsAreExplained(t *testing.T) {
+	s := presentSession(t)
+	s.write("parcel.yaml", "{name: parcel, model: specification, transitions: [[new, send, sent], [sent, deliver, delivered]]}")
+	s.says("spec apply parcel.yaml", 0)
+	s.says("instance init parcel p", 0)
+	s.says("instance transition p send --request-id r", 0)
+	s.says("instance transition p deliver --request-id r", 3, "REQUEST_ID_REUSED", "a request id of its own", "!--prefix")
+	s.says("instance delete p", 0)
+	s.says("instance transition p send --request-id r", 0, "new --[send]-> (no longer known")
+}

@@ -184,7 +184,7 @@ alter table refunds add foreign key (shop, no) references invoices not valid`)
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "from 2000 existing rows", "The amounts of payments never add up to more than total", "(held in 2000 of 2000)",
+	expectParts(t, j.output(), "from 2000 existing rows", "No new row of payments takes their sum above total", "(held in 2000 of 2000)",
 		"The existing rows of refunds are in no totals: it is large, and has no index on shop, no", "\nNo row of the sample breaks")
 }
 
@@ -198,7 +198,7 @@ func TestAttachWithoutRules(t *testing.T) {
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "\nNo rule was proposed")
+	expectParts(t, j.output(), "\nNo rule was proposed", "no transition was seen, so each change of status will be a deviation")
 	<-d.shell("spex spec apply out/specs/*.yaml").done
 	ingest := d.shell("spex ingest out/mapping.yaml")
 	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })

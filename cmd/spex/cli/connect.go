@@ -68,7 +68,7 @@ var hints = map[typesv1.Reason]string{
 	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:      "see 'spex instance list' and --namespace, or begin it with 'spex instance init SPEC ID'",
 	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE: "choose another id, or delete the instance with 'spex instance delete ID'",
 	typesv1.Reason_REASON_SEQUENCE_MISMATCH:                  "another writer moved the instance: look at 'spex instance get ID'",
-	typesv1.Reason_REASON_REQUEST_ID_REUSED:                  "the same request id was used for another step: did the log or its order change? Use another --prefix",
+	typesv1.Reason_REASON_REQUEST_ID_REUSED:                  "a retry must repeat its request exactly: give another step a request id of its own",
 	typesv1.Reason_REASON_OUTCOME_UNKNOWN:                    "nobody can tell whether the request was applied: look at 'spex instance get ID'",
 	typesv1.Reason_REASON_NO_LEADER:                          "the shard has no leader: see 'spex cluster status', and try again when a majority of its replicas runs",
 	typesv1.Reason_REASON_NOT_LEADER:                         "try again: the leader is changing",

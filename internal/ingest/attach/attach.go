@@ -116,6 +116,8 @@ type Spec struct {
 	SeenOnce []spec.Transition
 	// Limits has the actions that only some states allow.
 	Limits []Limit
+	// Anywhere has the changes of amounts that every state allows.
+	Anywhere []guess.Stay
 }
 
 // A Limit is an action with the states that allow it, which may be none.
@@ -198,6 +200,9 @@ func (w *Watch) spec(ctx context.Context, s *watched, seen map[*guess.Node]guess
 			}
 			if len(states) == len(own.States) || len(states) == 0 && stay.IsEvent() {
 				states = nil
+				if !stay.IsEvent() && stay.Action != guess.ChangeAmount && !w.IsEmpty(stay.Of) {
+					out.Anywhere = append(out.Anywhere, stay)
+				}
 			} else if out.Limits = append(out.Limits, Limit{stay, states}); len(states) == 0 {
 				hint(guess.Rule{Of: stay.Of, OneIn: 100, Rule: spec.Rule{
 					Name: "no-" + strings.ReplaceAll(stay.Action, "_", "-"), Actions: []string{stay.Action}, Require: "data.amount == 0", Description: stay.Never,

@@ -215,7 +215,7 @@ func (p *Plan) Rules(n *Node, states []string) (rules []Rule) {
 				sums, tables = append(sums, sum(o.Action())), append(tables, o.Table.Name)
 			}
 		}
-		switch those := "those of " + strings.Join(tables, " and "); {
+		switch those := "that of " + strings.Join(tables, " and "); {
 		case child.isRefund() && len(sums) > 0:
 			bound, what = strings.Join(sums, " + "), those
 		case !n.Amount.Exists():
@@ -228,7 +228,7 @@ func (p *Plan) Rules(n *Node, states []string) (rules []Rule) {
 		} else if !n.Amount.Plain || !moneyWords.ends(child.Table.Name) {
 			r.Needs = 10
 		}
-		if r.Require, r.Description = taken+" <= "+bound, fmt.Sprintf("The amounts of %s never add up to more than %s", child.Table.Name, what); bound != "" {
+		if r.Require, r.Description = taken+" <= "+bound, fmt.Sprintf("No new row of %s takes their sum above %s", child.Table.Name, what); bound != "" {
 			rules = append(rules, r)
 		}
 		paid := slices.DeleteFunc(slices.Clone(states), func(state string) bool { return !means(state, paidWords) || partWords.in(state) })

@@ -146,6 +146,9 @@ func (r *result) specToJSON(s attach.Spec) attachedSpecJSON {
 	if s.Node.History != nil {
 		out.Histories = len(s.Node.History.Lives)
 	}
+	if s.Sureness.Steps == 0 {
+		out.sureness = "no transition was seen, so each change of status will be a deviation"
+	}
 	for _, l := range s.Limits {
 		if len(l.States) > 0 {
 			out.Limits = append(out.Limits, "Only in "+strings.Join(l.States, ", ")+": "+l.Means+".")
@@ -201,6 +204,14 @@ func (r *result) notes() []string {
 		if s.Changes == 0 && (s.Node.History == nil || len(s.Node.History.Lives) == 0) {
 			idle = append(idle, s.Node.Table.Name)
 		}
+		for _, stay := range s.Anywhere {
+			note("Every state of %s allows %s (%s), whether or not it was seen.", s.Node.Name, stay.Action, stay.Means)
+		}
+		for _, rule := range s.Rules {
+			if strings.HasSuffix(rule.Name, "-covered") {
+				note("The rule %s of %s is checked only when a row is added to the sum. Lowering the limit afterwards does not break it.", rule.Name, s.Node.Name)
+			}
+		}
 		if rare := s.SeenOnce; len(rare) > 0 {
 			note("Of %s, these were seen only once, and are allowed although they may be faults: %s.", s.Node.Name,
 				strings.Join(cli.MapSlice(rare, func(t spec.Transition) string { return t.From + " -> " + t.To }), ", "))
@@ -217,7 +228,7 @@ func (r *result) notes() []string {
 		}
 	}
 	if len(idle) > 0 {
-		note("No row of %s came or changed its status, so each change there will be a deviation: watch again with a longer --for, while the application is in use.",
+		note("No row of %s came or changed its status, so each change of status will be a deviation: watch again with a longer --for, while the application is in use.",
 			strings.Join(idle, ", "))
 	}
 	if doubtful > 0 {

@@ -159,6 +159,9 @@ func showAction(action, kind string) string {
 
 // showStep writes the step of a response for people.
 func (r stepResultJSON) showStep() string {
+	if r.State == "" && r.Duplicate { // a tombstone keeps only the state that the request named
+		r.State = "(no longer known: the instance was removed)"
+	}
 	switch {
 	case r.Kind == "adopted":
 		return "adopted in " + r.State
