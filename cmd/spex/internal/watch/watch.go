@@ -197,7 +197,7 @@ type WatchJSON struct {
 	AlsoDeviation bool                   `json:"also_deviation"` // for `run_violation`: the step has a `deviation` report too; skip this one to count steps
 	LossReason    *string                `json:"loss_reason"`    // for `lost_step`, the [reason](#values-that-many-commands-use)
 	Judgement     *view.JudgementJSON    `json:"judgement"`      // for a deviation
-	Mode          *string                `json:"mode"`           // for `model_mode`, the new mode of the shard; each shard reports it
+	Mode          *string                `json:"mode"`           // for `model_mode`, the new mode of the shard; a shard may leave out the first mode of a version
 	ModeRevision  uint64                 `json:"mode_revision"`
 	Deadline      view.JSONTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
 	Rejected      bool                   `json:"rejected"`      // the error policy rejects the timeout, run violation or finding
