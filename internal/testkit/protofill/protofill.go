@@ -40,4 +40,3 @@ func All[M proto.Message](message M) M {
 	}
 	return message
 }
-
