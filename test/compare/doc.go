@@ -10,7 +10,7 @@
 //	go run ./test/compare --etcd "" --rows http --turns 1 --duration 10s --profiles prof && go tool pprof prof/Spex.http.*
 //
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty
-// directories, takes all loads, and is killed. The client is 'spex bench' for both systems.
+// directories, takes its loads, and is killed. The client is 'spex bench' for both systems.
 //
 // With --orders it measures single servers that hold many orders instead:
 //

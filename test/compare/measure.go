@@ -26,17 +26,17 @@ const (
 	leastIdle = 4 * time.Second
 )
 
-// measure takes one turn of a system: the usual rows on one new cluster, and those with TLS on another.
+// measure takes one turn of a system: the rows of each kind of cluster on a new one.
 func measure(ctx context.Context, s *system, rows []row, o options, turn int, found results) error {
 	var errs []error
-	for _, secure := range []bool{false, true} {
+	for _, kind := range []clusterKind{usual, withTLS, forOrders} {
 		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-			return r.secure != secure || r.ingest != nil && !s.ingests
+			return r.kind != kind || r.ingest != nil && !s.ingests
 		})
 		if len(rows) == 0 {
 			continue
 		}
-		c, err := s.start(ctx, filepath.Join(o.dir, "data"), secure)
+		c, err := s.start(ctx, filepath.Join(o.dir, "data"), kind == withTLS)
 		if err == nil {
 			err = c.measure(ctx, rows, o.duration, turn, found)
 		}
@@ -104,7 +104,7 @@ func (c *cluster) used() (total time.Duration, err error) {
 // load measures the cluster under one load.
 func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figures, error) {
 	flags := append(strings.Fields(r.flags), "--duration", duration.String())
-	if slices.Contains(flags, "orders") {
+	if r.kind == forOrders {
 		flags = append(flags, "--under-way", strconv.Itoa(c.underWay))
 	}
 	if !c.isEtcd {

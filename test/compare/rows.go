@@ -16,6 +16,17 @@ const (
 	summary = "summary"
 )
 
+// clusterKind says which rows share a cluster.
+type clusterKind int
+
+const (
+	usual clusterKind = iota
+	// withTLS has TLS and tokens.
+	withTLS
+	// forOrders lacks the long instances that the other loads leave in the caches.
+	forOrders
+)
+
 // row is one load.
 type row struct {
 	// name chooses the row on the command line, and title names it in the tables.
@@ -28,8 +39,7 @@ type row struct {
 	plain string
 	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took, if there is one.
 	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
-	// secure asks for a cluster with TLS and tokens.
-	secure bool
+	kind   clusterKind
 	// summary has the row's figures for the first table.
 	summary []column
 }
@@ -40,7 +50,6 @@ func allRows() []row {
 		batches = "--concurrency 32 --batch 50 --instances 2000"
 	)
 	cost := []column{rate, serverTime, serverBytes}
-	// The rows with orders come last, since they leave many instances behind.
 	return []row{
 		{name: idle},
 		{name: "1", title: "1 client", flags: "--concurrency 1 --instances 64", summary: []column{p50}},
@@ -48,17 +57,17 @@ func allRows() []row {
 		{name: "256", title: "256 steps in flight", flags: singles, summary: []column{rate, serverTime}},
 		{name: "grpc", title: "256 in flight, plain unary gRPC", flags: singles + " --protocol grpc", needs: "--protocol"},
 		{name: "http", title: "256 in flight, HTTP", flags: singles + " --protocol http", needs: "--protocol"},
-		{name: "tls", title: "256 in flight, TLS and tokens", flags: singles, needs: "--protocol", secure: true},
+		{name: "tls", title: "256 in flight, TLS and tokens", flags: singles, needs: "--protocol", kind: withTLS},
 		{name: "stream", title: "1,024 in flight, through streams", flags: "--concurrency 1024 --instances 4096", spexFlags: "--mode stream"},
 		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: []column{rate}},
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
 		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
 		{name: "jsonl", title: "spex ingest, JSON Lines", plain: "mode-batch", ingest: ingestJSONL},
 		{name: "postgres", title: "spex ingest, PostgreSQL", plain: "mode-batch", ingest: ingestPostgres},
-		{name: "orders", title: "orders, 256 single steps in flight", flags: "--workload orders --concurrency 256", needs: "--under-way", summary: cost},
-		{name: "orders-batch", title: "orders, 32 calls of 50 steps", flags: "--workload orders --concurrency 32 --batch 50", needs: "--under-way", summary: cost},
-		{name: "orders-stream", title: "orders, 1,024 in flight through streams", flags: "--workload orders --concurrency 1024", spexFlags: "--mode stream", needs: "--under-way"},
-		{name: "orders-ingest", title: "orders, spex ingest of JSON Lines", ingest: ingestOrders, summary: cost},
+		{name: "orders", kind: forOrders, title: "orders, 256 single steps in flight", flags: "--workload orders --concurrency 256", needs: "--under-way", summary: cost},
+		{name: "orders-batch", kind: forOrders, title: "orders, 32 calls of 50 steps", flags: "--workload orders --concurrency 32 --batch 50", needs: "--under-way", summary: cost},
+		{name: "orders-stream", kind: forOrders, title: "orders, 1,024 in flight through streams", flags: "--workload orders --concurrency 1024", spexFlags: "--mode stream", needs: "--under-way"},
+		{name: "orders-ingest", kind: forOrders, title: "orders, spex ingest of JSON Lines", ingest: ingestOrders, summary: cost},
 	}
 }
 

@@ -24,7 +24,7 @@ type trial struct {
 func loadTogether(ctx context.Context, dir string, duration time.Duration, turn int, trials ...trial) (_ []figures, err error) {
 	var clusters []*cluster
 	for i, t := range trials {
-		c, startErr := t.system.start(ctx, filepath.Join(dir, fmt.Sprint("data", i)), t.row.secure)
+		c, startErr := t.system.start(ctx, filepath.Join(dir, fmt.Sprint("data", i)), t.row.kind == withTLS)
 		defer func() { err = errors.Join(err, c.stop()) }()
 		if startErr != nil {
 			return nil, startErr

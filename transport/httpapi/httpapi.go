@@ -139,7 +139,7 @@ func New(cfg Config) (*API, error) {
 		runtime.WithErrorHandler(a.handleError),
 		runtime.WithStreamErrorHandler(a.streamStatus),
 		runtime.WithRoutingErrorHandler(a.handleRoutingError),
-		runtime.WithMiddlewares(a.checkTimeout, a.unescapeParams),
+		runtime.WithMiddlewares(a.checkTimeout, a.checkDryRun, a.unescapeParams),
 		runtime.WithDisablePathLengthFallback(),
 	)
 	if err := a.register(); err != nil {
@@ -283,6 +283,19 @@ func (a *API) checkTimeout(next runtime.HandlerFunc) runtime.HandlerFunc {
 		if text := r.Header.Get("Grpc-Timeout"); text != "" && !timeoutForm.MatchString(text) {
 			a.writeError(w, r, invalid("Grpc-Timeout %q is not a timeout: give a number and a unit (H, M, S, m, u or n), for example 30S, or 500m for milliseconds", text))
 			return
+		}
+		next(w, r, params)
+	}
+}
+
+// checkDryRun refuses dry_run in the query of a call that reads only its body, and would be carried out.
+func (a *API) checkDryRun(next runtime.HandlerFunc) runtime.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
+		if r.URL.RawQuery != "" && r.Method != http.MethodGet && r.Method != http.MethodDelete && !isUpload(r) {
+			if query := r.URL.Query(); query.Has("dry_run") || query.Has("dryRun") {
+				a.writeError(w, r, invalid(`nothing was done, since this call ignores its query: if it has a dry run, put "dry_run": true into the body`))
+				return
+			}
 		}
 		next(w, r, params)
 	}

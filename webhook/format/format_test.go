@@ -101,7 +101,7 @@ func TestSlack(t *testing.T) {
 	var s struct{ Text string }
 	encode(t, Slack, sender.About(topic(nil)), &s)
 	want := "*order: deviation new --[ship]-&gt; shipped*\n1240 times by 12 instances since 2026-05-04 12:30 UTC, last by order-17. New since the last message: 1239. Pay first.\n" +
-		"<https://spex.test/#/specifications/order/deviation?action=ship&amp;from=new&amp;to=shipped&amp;version=2|Open the console>   `spex deviations --spec order`"
+		"<https://spex.test/#/specifications/order/deviation?action=ship&amp;from=new&amp;to=shipped&amp;version=2|Open the web UI>   `spex deviations --spec order`"
 	if s.Text != want {
 		t.Errorf("got\n%s\nwant\n%s", s.Text, want)
 	}

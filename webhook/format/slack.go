@@ -21,7 +21,7 @@ func slackText(m *Message) string {
 		if console, page, ok := strings.Cut(link, "#"); ok {
 			link = console + "#" + strings.ReplaceAll(page, "@", "%40")
 		}
-		last = "<" + escape(strings.ReplaceAll(link, "|", "%7C")) + "|Open the console>   "
+		last = "<" + escape(strings.ReplaceAll(link, "|", "%7C")) + "|Open the web UI>   "
 	}
 	if m.Command != "" {
 		last += escape(code(m.Command))

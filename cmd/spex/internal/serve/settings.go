@@ -125,6 +125,6 @@ func settingsFlags(f *pflag.FlagSet, s *server.Settings) {
 	f.Uint64Var(&s.Tombstones, "tombstones", def.Tombstones,
 		"`number` of tombstones that a shard of a new cluster keeps; those of the last five minutes always stay")
 	f.Uint64Var(&s.SpecVersions, "spec-versions", def.SpecVersions,
-		"`number` of versions of a specification that a new cluster keeps besides those in use; 0 means the default")
+		"`number` of versions of a specification that a new cluster keeps, the newest included; older ones stay while they are in use; 0 means the default")
 	f.BoolVar(&s.AutoSplit, "auto-split", false, "let a new cluster split its shards by itself as nodes join")
 }
