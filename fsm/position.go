@@ -55,7 +55,8 @@ func (p position) covers(o position) bool {
 	return o.major < p.major || o.major == p.major && o.minor <= p.minor
 }
 
-// positions has the positions of an identifier, the one that moved last at the end. It is immutable, and nil if there are none.
+// positions has the positions of an identifier, the one that moved last at the end. It is nil if there are none.
+// A single position changes in place.
 type positions struct{ list []position }
 
 func (ps *positions) all() []position {
@@ -63,6 +64,14 @@ func (ps *positions) all() []position {
 		return nil
 	}
 	return ps.list
+}
+
+// clone returns positions for a reader that keeps them beyond the lock.
+func (ps *positions) clone() *positions {
+	if ps == nil {
+		return nil
+	}
+	return &positions{slices.Clone(ps.list)}
 }
 
 // positionsOf copies a list. Most identifiers have one source, and need one allocation.
@@ -184,6 +193,10 @@ func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted)
 		if i >= 0 {
 			if old[i].stream != next.stream { // the mark of next will not stand for it
 				s.marks.keep(key, groupOf(key), old[i:i+1], s.level)
+			}
+			if len(old) == 1 { // the usual case needs no new memory
+				old[0] = next
+				return
 			}
 			old = slices.Concat(old[:i], old[i+1:])
 		}

@@ -9,6 +9,7 @@ import (
 	"weak"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // The tombstone of an instance must not keep its memory.
@@ -52,5 +53,22 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 	}
 	if held == 0 || held > limit {
 		t.Errorf("the cache holds %d bytes of metadata, and its limit is %d", held, limit)
+	}
+}
+
+// A position changes in place, but not in a view that a reader has taken before.
+func TestAViewKeepsItsPosition(t *testing.T) {
+	key, w := Key{"default", "a"}, newTills(t, byName)
+	w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
+	var views []InstanceView
+	for major := range uint64(3) {
+		w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "s", Major: major + 1}}))
+		v, _ := w.s.Instance(key)
+		views = append(views, v)
+	}
+	for i := range views {
+		if got := views[i].Positions(); len(got) != 1 || got[0].GetMajor() != uint64(i+1) {
+			t.Errorf("view %d has %v", i, got)
+		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 const (
 	// Between two collections the heap may grow by one part in garbageShare of the limit beyond smallLimit, but by at most maxGarbage.
 	// Up to smallLimit there is no room: memory outside the heap grows too between two measurements.
-	garbageShare, smallLimit, maxGarbage = 8, 256 << 20, 256 << 20
+	garbageShare, smallLimit, maxGarbage = 8, 256 << 20, 512 << 20
 	// It may always double, as by Go's default. maxPercent bounds the heap if its live part grows between two measurements.
 	minPercent, maxPercent = 100, 400
 )

@@ -14,8 +14,8 @@ func TestTheHeapGrowsIntoFreeMemory(t *testing.T) {
 		want        int
 	}{
 		{16384 * mib, 20 * mib, 400},
-		{16384 * mib, 128 * mib, 200},
-		{16384 * mib, 130 * mib, 200}, // no change that matters
+		{16384 * mib, 256 * mib, 200},
+		{16384 * mib, 260 * mib, 200}, // no change that matters
 		{16384 * mib, 2000 * mib, 100},
 		{1024 * mib, 48 * mib, 200},
 		{256 * mib, 5 * mib, 100},

@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// orderLines is how many steps of orders a turn of 'spex ingest' measures.
-const orderLines = 200_000
+// orderLines is how many steps of orders a turn of 'spex ingest' measures. The warmLines before them let the heaps reach their size,
+// since the first touch of a page is dear.
+const orderLines, warmLines = 200_000, 150_000
 
 // ordersMapping takes the name of its file, the first state of an order, and the lines for the metadata.
 const ordersMapping = `name: %s
@@ -47,15 +48,10 @@ func ingestOrders(ctx context.Context, c *cluster, _ int) (figures, error) {
 		return c.ingestLines(ctx, args, name+".jsonl", write)
 	}
 	shop := shopLog{orders: make([]openOrder, c.underWay), random: rand.New(rand.NewPCG(1, 2))}
-	if _, err := ingest("earlier", shop.age); err != nil {
+	if _, err := ingest("earlier", func(w io.Writer) int { return shop.age(w) + shop.run(w, warmLines) }); err != nil {
 		return figures{}, err
 	}
-	return ingest("orders", func(w io.Writer) int {
-		for range orderLines {
-			shop.writeStep(w, shop.random.IntN(len(shop.orders)))
-		}
-		return orderLines
-	})
+	return ingest("orders", func(w io.Writer) int { return shop.run(w, orderLines) })
 }
 
 // shopLog writes the steps of orders as JSON Lines.
@@ -79,6 +75,14 @@ func (s *shopLog) age(w io.Writer) (lines int) {
 				lines++
 			}
 		}
+	}
+	return lines
+}
+
+// run writes the next steps of random orders, and returns their number.
+func (s *shopLog) run(w io.Writer, lines int) int {
+	for range lines {
+		s.writeStep(w, s.random.IntN(len(s.orders)))
 	}
 	return lines
 }
