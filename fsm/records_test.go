@@ -60,7 +60,7 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 func TestAViewKeepsItsPosition(t *testing.T) {
 	key, w := Key{"default", "a"}, newTills(t, byName)
 	w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
-	var views []InstanceView
+	var views []*InstanceView
 	for major := range uint64(3) {
 		w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "s", Major: major + 1}}))
 		v, _ := w.s.Instance(key)
