@@ -2,6 +2,7 @@ package batch
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/protocol"
@@ -38,6 +39,16 @@ func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool, apply fun
 	return nil
 }
 
+// chain is what nextWave knows about the steps of one instance.
+type chain struct {
+	step       *Step
+	last, next uint64
+	closed     bool
+}
+
+// chainMaps has empty maps for nextWave.
+var chainMaps = sync.Pool{New: func() any { return map[fsm.Key]chain{} }}
+
 // nextWave splits the remaining steps into those that can be proposed together, and the
 // rest. A step may join an earlier step of the same instance only if it must fail when the
 // earlier step fails. That holds in three cases:
@@ -58,12 +69,9 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 	if len(steps) == 1 {
 		return steps, nil
 	}
-	type chain struct {
-		step       *Step
-		last, next uint64
-		closed     bool
-	}
-	chains := make(map[fsm.Key]chain, len(steps))
+	chains := chainMaps.Get().(map[fsm.Key]chain)
+	defer chainMaps.Put(chains)
+	defer clear(chains)
 	wave = make([]*Step, 0, len(steps))
 	for _, s := range steps {
 		key, want := s.Key(), s.Request.GetExpectedSeq()
