@@ -41,6 +41,12 @@ type pebbleDB struct {
 	purging chan struct{}
 }
 
+// flushesPerCompaction returns how many flushed memtables begin a compaction. Each compaction rewrites the logs of all groups, although
+// most of their entries are deleted soon after. So it waits for up to eight, as far as they fit into a hundredth of the disk.
+func (o Options) flushesPerCompaction() int {
+	return int(min(max(o.diskBytes/100/o.memTableBytes, 2), 8))
+}
+
 func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 	logger := &pebbleLogger{dir: dir, log: o.Logger, latch: l}
 	cache := pebble.NewCache(o.CacheBytes)
@@ -51,6 +57,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: memTableCount,
+		L0CompactionThreshold:       2 * o.flushesPerCompaction(), // Pebble compacts at half of this depth
 		L0StopWritesThreshold:       maxUncompacted,
 		MaxOpenFiles:                filesys.OpenFiles().LogTables(),
 		Logger:                      logger,

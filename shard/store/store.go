@@ -60,6 +60,7 @@ type Options struct {
 	FS vfs.FS
 
 	memTableBytes uint64 // of each of Pebble's memtables
+	diskBytes     uint64 // the size of the disk, 0 if it is unknown
 
 	markStep    int64 // 0 is defaultMarkStep; for tests
 	recentBytes int   // 0 is defaultRecentBytes; for tests
@@ -147,6 +148,7 @@ func Open(dir string, o Options) (*Store, error) {
 	// between a node's limits of free space.
 	if disk, err := DiskUsage(dir); err == nil && disk.TotalBytes > 0 {
 		o.memTableBytes = min(o.memTableBytes, max(disk.TotalBytes/memTableShare, minMemTableSize))
+		o.diskBytes = disk.TotalBytes
 	}
 	s := &Store{dir: dir, opts: o, lock: lock, groups: map[uint32]*Group{}, opening: map[uint32]chan struct{}{}, recent: newRecentEntries(o.recentBytes),
 		latch: &latch{log: o.Logger, onFatal: o.OnFatal, deadline: o.WriteDeadline}}

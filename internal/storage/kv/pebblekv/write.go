@@ -119,9 +119,12 @@ func tableOf(pairs ...kv.Pair) table {
 	return func(w *sstable.Writer) (err error) {
 		var value []byte
 		for i := 0; i < len(pairs) && err == nil; i++ {
-			if p := pairs[i]; p.Value == nil {
+			switch p := pairs[i]; {
+			case p.Value == nil:
 				err = w.Delete(p.Key)
-			} else {
+			case p.Rest == "":
+				err = w.Set(p.Key, p.Value)
+			default:
 				value = append(append(value[:0], p.Value...), p.Rest...)
 				err = w.Set(p.Key, value)
 			}
