@@ -200,6 +200,7 @@ func (s *tableSource) guessColumns(rows [][]string) {
 		if at := s.oldStateOf(state); !slices.Contains(g.taken, at) {
 			g.take("old state", &s.cols.FromState, at)
 		}
+		s.noteUnreadOldStates(state)
 	}
 	if c.Timestamp == "" && column(s.header, DefaultTimestamp) < 0 {
 		g.guessTime()

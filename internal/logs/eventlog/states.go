@@ -61,11 +61,23 @@ func (s *tableSource) newStateOf(from string) int {
 
 // oldStateOf is the reverse of newStateOf.
 func (s *tableSource) oldStateOf(to string) int {
-	at := only(s.header, func(from string) bool { return isPair(markedPairs, from, to) || isPair(barePairs, from, to) })
+	at := only(s.header, func(from string) bool { return mayBeOldState(from, to) })
 	if at < 0 || s.newStateOf(s.header[at]) != column(s.header, to) {
 		return -1
 	}
 	return at
+}
+
+func mayBeOldState(from, to string) bool {
+	return isPair(markedPairs, from, to) || isPair(barePairs, from, to)
+}
+
+// noteUnreadOldStates tells if no old state is read because several columns fit.
+func (s *tableSource) noteUnreadOldStates(state string) {
+	fit := slices.DeleteFunc(slices.Clone(s.header), func(from string) bool { return !mayBeOldState(from, state) })
+	if len(fit) > 1 {
+		s.log.notes.say("both %q and %q may hold the old state, so no row is checked against it: name one with --from-state", fit[0], fit[1])
+	}
 }
 
 // StatesAlone reports whether the log has no activities beside its states. Event.Activity is the state then.

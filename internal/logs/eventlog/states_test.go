@@ -22,6 +22,7 @@ func TestOldAndNewStates(t *testing.T) {
 		{"the old one is named", alone("OldValue", "NewValue"), Options{Columns: Columns{FromState: "OldValue"}}, history, ""},
 		{"both are named", alone("x", "y"), Options{Columns: Columns{FromState: "x", State: "y"}}, history, ""},
 		{"the old one is not wanted", alone("old_status", "new_status"), Options{Columns: Columns{FromState: NoColumn}}, "1: new paid\n2: sent\n", ""},
+		{"two old ones", "order_id,old_status,prev_status,status\n1,new,new,paid\n", Options{}, "1: paid\n", `both "old_status" and "prev_status" may hold the old state`},
 		{"values say nothing", alone("OldValue", "NewValue"), Options{}, refused, "for the activity"},
 		{"changes in JSON", `{"before":null,"after":{"order_id":1,"state":"new"}}` + "\n" + `{"before":{"state":"new"},"after":{"order_id":1,"state":"paid"}}`, Options{}, "1: new new:paid\n", ""},
 		{"beside an activity", steps, Options{}, "1: pay\n", ""},
