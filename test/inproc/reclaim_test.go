@@ -99,10 +99,15 @@ func startFilled(t *testing.T, nodes int, prune time.Duration) *filledCluster {
 	return c
 }
 
+// leaveFree gives a node the room that its files take now, and a percentage of its disk.
+func (c *filledCluster) leaveFree(percent int64, node int) {
+	c.room[node].Store(bytesIn(c.dirs[node], "") + filledBytes*percent/100)
+}
+
 // fill leaves a percentage of the disks of nodes free, and waits until they have noticed.
 func (c *filledCluster) fill(percent int64, nodes ...int) {
 	for _, n := range nodes {
-		c.room[n].Store(bytesIn(c.dirs[n], "") + filledBytes*percent/100)
+		c.leaveFree(percent, n)
 	}
 	time.Sleep(3 * time.Second)
 	for _, n := range nodes {
@@ -221,6 +226,7 @@ func TestShortNodesKeepTheLogForAReplicaThatIsAway(t *testing.T) {
 		c := startFilled(t, 3, 0)
 		c.fill(12, 0, 1, 2)
 		c.MustStop(2)
+		c.leaveFree(12, 2) // its last checkpoint may have taken so much that it could not start its shards
 		c.delete()
 		time.Sleep(30 * time.Second)
 		c.Relaunch(2)
