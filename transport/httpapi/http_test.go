@@ -306,14 +306,3 @@ func TestNumbersAndBooleansKeepTheirText(t *testing.T) {
 		}
 	}
 }
-
-// The fake panics at a deletion that reaches it.
-func TestDryRunInAQueryDeletesNothing(t *testing.T) {
-	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
-	for _, path := range []string{"instances:delete?dry_run=true", "instances:erase?dryRun=1"} {
-		a := h.do(http.MethodPost, "/v1/namespaces/default/"+path, `{"where": "true"}`)
-		if a.status != http.StatusBadRequest || !strings.Contains(a.refused(t).Message, "into the body") {
-			t.Errorf("%s: %d %s", path, a.status, a.body)
-		}
-	}
-}

@@ -288,19 +288,6 @@ func (a *API) checkTimeout(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// checkDryRun refuses dry_run in the query of a call that reads only its body, and would be carried out.
-func (a *API) checkDryRun(next runtime.HandlerFunc) runtime.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
-		if r.URL.RawQuery != "" && r.Method != http.MethodGet && r.Method != http.MethodDelete && !isUpload(r) {
-			if query := r.URL.Query(); query.Has("dry_run") || query.Has("dryRun") {
-				a.writeError(w, r, invalid(`nothing was done, since this call ignores its query: if it has a dry run, put "dry_run": true into the body`))
-				return
-			}
-		}
-		next(w, r, params)
-	}
-}
-
 // unescapeParams decodes the parameters in the path, once, and passes them to the decoder of the
 // body.
 func (a *API) unescapeParams(next runtime.HandlerFunc) runtime.HandlerFunc {
