@@ -135,6 +135,7 @@ func (s *tableSource) readStates(name string) (err error) {
 	if s.log.opts.Columns.FromState != "" {
 		return nil
 	}
+	s.noteUnreadOldStates(name)
 	if at := s.oldStateOf(name); at != s.fromAt {
 		if s.fromAt, s.cols.FromState = at, raw(s.header, at); at >= 0 {
 			s.log.notes.say("reading the old state from %q; --from-state names another column, or none", s.cols.FromState)

@@ -54,6 +54,19 @@ func TestReadStates(t *testing.T) {
 	}
 }
 
+func TestReadStatesSaysThatSeveralOldStatesFit(t *testing.T) {
+	l, err := New(strings.NewReader("order_id,event,old_status,prev_status,status\n1,pay,new,new,paid\n"), "l.csv", Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.ReadStates("status"); err != nil {
+		t.Fatal(err)
+	}
+	if notes := fmt.Sprint(l.Notes()); strings.Count(notes, "may hold the old state") != 1 {
+		t.Errorf("the notes are %s", notes)
+	}
+}
+
 // Cases that began before the export add no transition from the initial state.
 func TestDiscoverWithOldStates(t *testing.T) {
 	l, err := New(strings.NewReader("order_id,old_state,new_state\n1,paid,sent\n2,new,paid\n3,new,lost\n"), "l.csv", Options{})
