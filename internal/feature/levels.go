@@ -11,10 +11,10 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 9
+const Newest = 10
 
 // Released is the level of the newest release.
-const Released = 8
+const Released = 9
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -78,7 +78,7 @@ const (
 	Upgrades = 8
 )
 
-// Level 9 is not released yet.
+// Level 9 came with 7fc1694.
 const (
 	// EraseEnded: an erasure by an expression removes the values that deleted and pruned instances have left. And the chunks in
 	// which a backup was restored do not outlast an erasure.
@@ -113,6 +113,12 @@ const (
 	Stays = 9
 	// When: a rule can have a condition for the steps that it applies to, and its expressions can read the state.
 	When = 9
+)
+
+// Level 10 is not released yet.
+const (
+	// Forget: the machines forget a deleted specification once nothing needs it.
+	Forget = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -18,7 +18,7 @@ import (
 // releasedLanguage lists all that rules can say at the released feature levels. It changes only when feature.Released does.
 const releasedLanguage = "testdata/released_language.txt"
 
-// laterFields has the level of each field and type that came after feature.Released, by its line in the list.
+// laterFields has the level of each field and type that came after feature.Rules, by its line in the list.
 var laterFields = map[string]uint32{"field spex.types.v1.Rule.when": feature.When}
 
 // A released build takes a rule that it cannot read for unchecked, while a later build judges it: replicas would differ.
