@@ -83,6 +83,9 @@ func (l *log) entry(cmds ...*statev1.Command) []Result {
 	if len(results) != len(cmds) {
 		l.Fatalf("entry %d: %d results for %d commands", l.index, len(results), len(cmds))
 	}
+	if s, isShard := l.m.(*Shard); isShard {
+		checkCacheBounds(l, s)
+	}
 	return results
 }
 
@@ -313,4 +316,17 @@ func newFormed(t testing.TB, shards uint32) (*log, *Catalog) {
 	l.do(&statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: form}})
 	l.do(applySpecCommand("order", inline(t, order())))
 	return l, c
+}
+
+// checkCacheBounds fails if a list of the cache keeps much more alive than the cache counts towards its limit.
+func checkCacheBounds(t testing.TB, s *Shard) {
+	t.Helper()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	rs := s.records
+	for name, list := range map[string][]*cached{"touched": rs.touched, "changed": rs.changed, "opened": rs.opened, "queued": rs.queued} {
+		if len(list) > len(rs.cache)*3/2 {
+			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.applied, name, len(list), len(rs.cache))
+		}
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 var (
@@ -173,5 +174,37 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(s.dir, s.nodes[0].name+".log"))
 	if err != nil || !strings.Contains(string(log), "found the memory limit") || !strings.Contains(string(log), "memory is low") {
 		t.Errorf("the log does not report the memory (%v):\n%s", err, log)
+	}
+}
+
+// TestASmallNodeTakesAnyNumberOfShortInstances: finished instances leave the memory, so a node with little of it never refuses new ones.
+func TestASmallNodeTakesAnyNumberOfShortInstances(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes minutes: go test -tags e2e ./test/e2e -run TestASmallNode")
+	}
+	const instances, batch = 600_000, 250
+	s := startServers(t, 1, "--memory-limit", "256MiB")
+	cl := s.dial()
+	applyText(t, s, "name: parcel\nmodel: specification\ntransitions: [[packed, send, sent], [sent, deliver, delivered]]\n")
+	for from := 0; from < instances; from += batch {
+		var steps []*spexv1.TransitionRequest
+		for i := from; i < from+batch; i++ {
+			id := fmt.Sprintf("parcel-%030d", i)
+			steps = append(steps,
+				&spexv1.TransitionRequest{Id: id, Spec: "parcel", Begins: true, Action: "send"},
+				&spexv1.TransitionRequest{Id: id, Action: "deliver"})
+		}
+		results, err := cl.TransitionBatch(t.Context(), steps)
+		if err != nil {
+			t.Fatalf("after %d instances: %v", from, err)
+		}
+		for _, result := range results {
+			if result.GetError() != nil {
+				t.Fatalf("after %d instances: %v", from, result.GetError())
+			}
+		}
+	}
+	if peak := residentPeak(t, s.nodes[0]); peak >= 256 {
+		t.Errorf("the node needed %d MiB", peak)
 	}
 }
