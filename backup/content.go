@@ -309,6 +309,12 @@ func (c *content) complete(v *version) {
 
 // deleted reports whether the specification of a version was deleted.
 func (c *content) deleted(key fsm.SpecKey) bool {
+	for _, rec := range c.decisions {
+		note := rec.GetDecision()
+		if note.GetNamespace() == key.Namespace && note.GetSpec() == key.Name && note.GetLastVersion() >= key.Version {
+			return true // the catalog has forgotten the version since a shard was read
+		}
+	}
 	var newest *statev1.SpecVersionRecord
 	for k, v := range c.versions {
 		if k.Namespace == key.Namespace && k.Name == key.Name && !v.lost && v.spec.GetIntroduced() >= newest.GetIntroduced() {

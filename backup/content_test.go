@@ -241,3 +241,18 @@ func TestMemosOfSourcesAreRestored(t *testing.T) {
 		t.Errorf("the memos are %v", got)
 	}
 }
+
+// The shards of a backup may be older than its catalog.
+func TestAVersionThatOnlyAShardHasStaysDeleted(t *testing.T) {
+	note := &statev1.Decision{Namespace: "default", Spec: "order", LastVersion: 2}
+	c := &content{decisions: []*statev1.Record{{Kind: &statev1.Record_Decision{Decision: note}}}}
+	for key, want := range map[fsm.SpecKey]bool{
+		{Namespace: "default", Name: "order", Version: 2}: true,
+		{Namespace: "default", Name: "order", Version: 3}: false,
+		{Namespace: "other", Name: "order", Version: 1}:   false,
+	} {
+		if got := c.deleted(key); got != want {
+			t.Errorf("%v: deleted is %t", key, got)
+		}
+	}
+}

@@ -27,6 +27,7 @@ func (r *replica) follower() *models.Follower {
 	return &models.Follower{
 		ID: r.id, Machine: r.machine, Catalog: r.node.catalog.machine, Principal: shard.SyncPrincipal,
 		Propose: r.propose, Report: r.reportToCatalog,
+		Now: func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
 		Upload: func(ctx context.Context, cmds []*statev1.Command) error {
 			// The largest payloads are a hundred times as large as an entry, so they get more time.
 			return r.proposeWithin(ctx, payloadBudgets*r.node.cfg.RouteBudget, cmds)

@@ -54,7 +54,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 	if err := checkDefinition(def, i.GetName()); err != nil {
 		return Result{Err: err}
 	}
-	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: 1}
+	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
 	next, all := c.applied, c.versions(i.GetNamespace(), i.GetName())
 	first := firstOf(all)
 	for n, v := range all {
@@ -74,7 +74,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		return Result{Value: &CatalogResult{Index: c.applied, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= MaxSpecificationVersions {
-		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the catalog has reached its limit of %d versions of specifications", MaxSpecificationVersions)
+		return Result{Err: errCatalogFull()}
 	}
 	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.now, introduced: next})
 	m := c.firstModel(key, content)
@@ -146,7 +146,9 @@ func (m *catalogModel) initialised() bool { return m.content.Leaves("") }
 // firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
 // that is lower.
 func (c *Catalog) firstVersion(key SpecKey) uint64 {
-	return min(firstOf(c.versions(key.Namespace, key.Name)), key.Version)
+	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
+	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
+	return min(first, key.Version)
 }
 
 // firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be

@@ -13,7 +13,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxMemos bounds the memos of the sources of one namespace.
+// MaxMemos bounds the memos of the sources of one namespace, and in all namespaces together those whose specifications are forgotten.
 const MaxMemos = 1024
 
 // memos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
@@ -53,6 +53,21 @@ func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*st
 		}
 	}
 	return oldest
+}
+
+// limitOrphans keeps at most MaxMemos memos whose specifications are all forgotten, the newest of all namespaces. A specification of
+// the given namespace has just been forgotten.
+func (all memos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
+	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
+		return
+	}
+	orphans := slices.DeleteFunc(all.Items(), func(m *statev1.SourceMemo) bool {
+		return slices.ContainsFunc(m.Specs, func(name string) bool { return exists(m.Namespace, name) })
+	})
+	slices.SortStableFunc(orphans, func(a, b *statev1.SourceMemo) int { return cmp.Compare(a.Time, b.Time) })
+	for _, m := range orphans[:max(len(orphans)-MaxMemos, 0)] {
+		all.Delete(m)
+	}
 }
 
 // applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.

@@ -287,7 +287,7 @@ func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus
 	return m.content.Through(m.version), m.status(), true
 }
 
-// Namespaces lists the namespaces that have or had a specification, in order.
+// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
 func (c *Catalog) Namespaces() (list []string) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

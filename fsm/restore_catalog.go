@@ -40,11 +40,12 @@ func (c *Catalog) CheckLoaded() error {
 }
 
 // Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
-// it is false it stays so, until another restore begins: the newest version of a deleted specification is kept.
+// it is false it stays so, until another restore begins: a deleted specification leaves a note.
 func (c *Catalog) Blank() bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.loading() || c.specs.Len() == 0 && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
+	neverUsed := c.specs.Len() == 0 && c.decisions.Len() == 0
+	return c.loading() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 }
 
 // LastBackup returns the last backup of the cluster, nil if there was none.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -79,35 +80,38 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	if key.Version == 0 {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
 	}
-	p := s.spec(key)
-	if p != nil && (p.dropped() || s.referred(p)) {
-		return Result{Value: &DropResult{Dropped: p.dropped()}}
+	if _, dropped := s.dropped.of(key); dropped {
+		return Result{Value: &DropResult{Dropped: true}}
 	}
-	note := newSpecState(key)
-	if p != nil {
+	note := droppedVersion{key: key, at: max(s.now, 1)}
+	if p := s.spec(key); p != nil {
+		if s.referred(p) {
+			return Result{Value: &DropResult{}}
+		}
 		note.mode, note.modeRevision = p.mode, p.modeRevision
 		if s.level >= feature.Ledger {
 			p.retireInto(s.ledger)
 		}
+		delete(s.specs, key)
 	}
-	note.droppedAt = max(s.now, 1)
-	s.specs[key] = note
-	for _, old := range s.sortedSpecs() {
-		if old.dropped() && old.droppedAt+int64(s.retention.requestWindow()) <= s.now {
-			delete(s.specs, old.key)
-		}
+	s.dropped.Set(note)
+	s.dropped.expire(s.now - int64(s.retention.requestWindow()))
+	if c.GetDeletedAt() != 0 && s.level >= feature.Forget {
+		s.forget(key, c.GetDeletedAt())
 	}
 	return Result{Value: &DropResult{Dropped: true}}
 }
 
-func (p *specState) dropped() bool { return p.droppedAt != 0 }
-
-// retired returns a refusal if the version was dropped.
-func (p *specState) retired() (Result, bool) {
-	if p == nil || !p.dropped() {
-		return Result{}, false
+// forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
+// Deviations from after the deletion stay, since they are listed.
+func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
+	for other := range s.specs {
+		if talliedSpec(other) == talliedSpec(dropped) {
+			return
+		}
 	}
-	return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", p.key.Version, p.key.Name), true
+	s.tallies.Forget(talliedSpec(dropped))
+	s.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
 }
 
 // specForNew returns the specification of a new instance. The caller must first check whether the request was
@@ -117,10 +121,10 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
 	p := s.spec(key)
-	if res, gone := p.retired(); gone {
-		return nil, res.Err
-	}
 	if p == nil || p.definition == nil {
+		if err := s.dropped.refusal(key); err != nil {
+			return nil, err
+		}
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
 	}
 	return p, nil
@@ -131,19 +135,39 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
 func (s *Shard) Droppable(key SpecKey) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	p := s.spec(key)
-	return p == nil || !p.dropped() && !s.referred(p)
+	if p := s.spec(key); p != nil {
+		return !s.referred(p)
+	}
+	_, dropped := s.dropped.of(key)
+	return !dropped
+}
+
+// HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
+// tombstones keep their version from being dropped.
+func (s *Shard) HasOldTombstones(now time.Time) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.mayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
 }
 
 // ---- catalog ----
 
-// versionsKept returns how many versions of a specification the catalog keeps: only the last one if the
-// specification was deleted.
+// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
+// and before feature.Forget the last one.
 func (c *Catalog) versionsKept(namespace, name string) uint64 {
+	if c.forgets(namespace, name) {
+		return 0
+	}
 	if v := c.latest(namespace, name); v != nil && v.deleted {
 		return 1
 	}
 	return c.settings.WithDefaults().SpecVersions
+}
+
+// forgets reports whether a specification is deleted, and all its versions are to be retired.
+func (c *Catalog) forgets(namespace, name string) bool {
+	v := c.latest(namespace, name)
+	return v != nil && v.deleted && c.featureLevel >= feature.Forget
 }
 
 // newer returns how many versions of a specification were introduced after the given one, at most limit.
@@ -158,6 +182,9 @@ func (c *Catalog) newer(key SpecKey, limit uint64) uint64 {
 func (c *Catalog) Retirable(limit int) []SpecKey {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
+	if c.loading() {
+		return nil
+	}
 	var list []SpecKey
 	var last SpecKey
 	c.specs.Scan(func(v *specVersion) bool {
@@ -191,6 +218,10 @@ func (c *Catalog) applyRetire(r *statev1.RetireSpecification) Result {
 	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.newer(key, keep) < keep {
 		return c.done(key.Version, false)
 	}
+	if c.forgets(key.Namespace, key.Name) {
+		// A deletion at feature level 1 marked only the newest version. If that went first, an older one would be current again.
+		c.markDeleted(c.versions(key.Namespace, key.Name))
+	}
 	m.retiring = true
 	return c.done(key.Version, true)
 }
@@ -208,7 +239,10 @@ func (c *Catalog) droppedBy(key SpecKey, shard uint32) bool {
 	m.droppedBy = slices.Insert(slices.Clone(m.droppedBy), at, shard)
 	if len(m.droppedBy) == int(c.shards) {
 		c.models.Delete(m)
-		c.specs.Delete(&specVersion{key: key})
+		removed, _ := c.specs.Delete(&specVersion{key: key})
+		if removed.deleted && c.featureLevel >= feature.Forget {
+			c.forget(key)
+		}
 	}
 	return true
 }

@@ -56,7 +56,7 @@ func (s *Shard) become(next *Shard) {
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
 	s.applied, s.now, s.ledTerm, s.stage = next.applied, next.now, next.ledTerm, next.stage
-	s.records, s.specs, s.awaiting = next.records, next.specs, next.awaiting
+	s.records, s.specs, s.dropped, s.awaiting = next.records, next.specs, next.dropped, next.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.soonest, s.retention, s.tallies, s.ledger = 0, next.retention, next.tallies, next.ledger
@@ -188,6 +188,11 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		if err := checkReadable(c.GetSpecification()); err != nil {
 			return err
 		}
+		if c.GetDroppedAt() != 0 {
+			b.spec = nil
+			b.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
+			return nil
+		}
 		b.spec = newSpecState(SpecKeyOf(c.GetSpec()))
 		b.spec.define(c.GetSpecification())
 		if err := b.spec.installFrontiers(c.GetFrontierTable()); err != nil {
@@ -195,7 +200,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		}
 		b.spec.mode, b.spec.modeRevision = c.GetMode(), c.GetModeRevision()
 		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
-		b.spec.droppedAt, b.spec.overflow = c.GetDroppedAt(), c.GetOverflow()
+		b.spec.overflow = c.GetOverflow()
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses

@@ -37,7 +37,7 @@ func (p *specState) inWords(t model.Transition, j *typesv1.Judgement) *typesv1.J
 	if j.GetReason() == "" || j.GetExplanation() != "" {
 		return j
 	}
-	if p == nil || p.definition == nil || p.dropped() {
+	if p == nil || p.definition == nil || p.retired {
 		j = proto.CloneOf(j)
 		j.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
 		return j

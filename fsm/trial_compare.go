@@ -206,7 +206,7 @@ func (c *comparison) deadlines(end *statev1.RuleState) {
 	a, b := was.spec, now.spec
 	sameIdle := a.rules.timeout == b.rules.timeout && a.rules.inTerminal == b.rules.inTerminal && a.table().Final(was.State) == b.table().Final(now.State)
 	switch {
-	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.dropped():
+	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.retired:
 	case open(""):
 		c.undecided = true
 	case now.TimedOut && !was.TimedOut:

@@ -68,10 +68,7 @@ func (e *engine) applyRetention() error {
 // retireVersions begins to retire the versions of specifications that exceed the number to
 // keep. It drops a retiring version once nothing refers to it.
 func (e *engine) retireVersions() {
-	due := len(e.catalog.Retirable(1)) > 0
-	for _, m := range e.catalog.Models() {
-		due = due || m.Retiring && e.shard.Droppable(m.Key)
-	}
+	due := len(e.catalog.Retirable(1)) > 0 || len(e.follower.Drops(e.catalog.Models())) > 0
 	if !due {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 // methods of the follower, and it gives nothing up when a context ends.
 func (e *engine) newFollower() *models.Follower {
 	propose := func(_ context.Context, cmds []*statev1.Command) error { return e.applyEach(toShard, cmds) }
-	return &models.Follower{ID: shardID, Machine: e.shard, Catalog: e.catalog, Principal: principal, Propose: propose, Upload: propose, Report: e.report}
+	return &models.Follower{ID: shardID, Machine: e.shard, Catalog: e.catalog, Principal: principal, Propose: propose, Upload: propose, Report: e.report, Now: e.clock}
 }
 
 // report applies a report of the shard to the catalog.

@@ -68,6 +68,9 @@ func (c Counts) Begin(spec Spec, first uint64) {
 	}
 }
 
+// Forget removes the counts of a specification.
+func (c Counts) Forget(spec Spec) { delete(c, spec) }
+
 // Zero sets all counts to zero. The specifications stay.
 func (c Counts) Zero() {
 	for spec, old := range c {

@@ -1,11 +1,14 @@
 package inproc
 
 import (
+	"encoding/binary"
 	"fmt"
 	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 // inBubble runs a test in a synctest bubble, in parallel with other tests. The time of a bubble
@@ -31,6 +34,14 @@ func alone(t *testing.T, f func(t *testing.T)) {
 // pause is how long a writer waits between its calls. Without the pause some goroutine would always
 // work, and the time of the bubble would stand still.
 const pause = 10 * time.Millisecond
+
+// requestIDOfBubble returns a UUIDv7 with the time of the caller's bubble, for tests in which the age of a request matters. The times of
+// uuid.NewV7 never go back, so they are those of the bubble that is furthest ahead.
+func requestIDOfBubble() string {
+	id := uuid.New()
+	binary.BigEndian.PutUint64(id[:8], uint64(time.Now().UnixMilli())<<16|0x7000)
+	return id.String()
+}
 
 // part replaces a subtest, which a bubble does not allow.
 type part struct {

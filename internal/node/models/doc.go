@@ -28,4 +28,6 @@
 // A version of a specification is retired in two steps. The catalog marks it permanently; each shard drops it when
 // nothing there refers to it, and reports that. A shard that never had the version notes that too, so that a node with an
 // old catalog cannot bring it back. Tombstones count as uses, because the response to a retry needs the specification.
+//
+// All versions of a deleted specification are retired. With the last one, the catalog and the shards forget the specification.
 package models

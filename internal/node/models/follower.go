@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,6 +30,8 @@ type Follower struct {
 	ID      uint32
 	Machine *fsm.Shard
 	Catalog *fsm.Catalog
+	// Now returns the time that the next entry of the shard would have.
+	Now func() time.Time
 	// Principal is the principal of the commands that bring the shard up to date.
 	Principal string
 	// Propose has the shard apply commands in their order, and returns the first refusal. Upload does the same for the

@@ -11,7 +11,7 @@ import (
 const retireBatch = 100
 
 // RetireOldVersions begins to retire the oldest versions of the specifications that have more versions than the catalog
-// is set to keep. propose has the catalog apply a command. It returns the versions that it has marked, also with an error.
+// is set to keep, and all versions of deleted specifications. propose has the catalog apply a command. It returns the versions that it has marked, also with an error.
 func RetireOldVersions(ctx context.Context, catalog *fsm.Catalog, propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)) (begun []fsm.SpecKey, err error) {
 	for _, key := range catalog.Retirable(retireBatch) {
 		res, err := propose(ctx, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_RetireSpecification{
@@ -27,17 +27,38 @@ func RetireOldVersions(ctx context.Context, catalog *fsm.Catalog, propose func(c
 	return begun, nil
 }
 
+// Drops returns the commands for the versions that are being retired and that nothing on the shard refers to.
+//
+// Tombstones refer to their version until a log entry removes them, and an idle shard logs nothing. So if no version can be dropped
+// while tombstones are old enough to go, Drops returns a command all the same: its entry removes some.
+func (r *Follower) Drops(models []fsm.ModelStatus) (cmds []*statev1.Command) {
+	var waiting *fsm.SpecKey
+	for i := range models {
+		m := &models[i]
+		if !m.Retiring {
+			continue
+		}
+		if r.Machine.Droppable(m.Key) {
+			cmds = append(cmds, r.drop(m.Key))
+		} else if !m.DroppedByShard(r.ID) {
+			waiting = &m.Key
+		}
+	}
+	if len(cmds) == 0 && waiting != nil && r.Machine.HasOldTombstones(r.Now()) {
+		cmds = append(cmds, r.drop(*waiting))
+	}
+	return cmds
+}
+
+func (r *Follower) drop(key fsm.SpecKey) *statev1.Command {
+	drop := &statev1.DropSpecification{Spec: key.Proto(), DeletedAt: r.Catalog.DeletedAt(key.Namespace, key.Name)}
+	return &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_DropSpecification{DropSpecification: drop}}
+}
+
 // DropRetired drops the versions that are being retired and that nothing on the shard
 // refers to, and reports them to the catalog.
 func (r *Follower) DropRetired(ctx context.Context, models []fsm.ModelStatus) error {
-	var cmds []*statev1.Command
-	for _, m := range models {
-		if m.Retiring && r.Machine.Droppable(m.Key) {
-			cmds = append(cmds, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_DropSpecification{
-				DropSpecification: &statev1.DropSpecification{Spec: m.Key.Proto()},
-			}})
-		}
-	}
+	cmds := r.Drops(models)
 	if len(cmds) > 0 {
 		if err := r.Propose(ctx, cmds[:min(len(cmds), syncBatch)]); err != nil {
 			return err

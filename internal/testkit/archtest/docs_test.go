@@ -66,6 +66,7 @@ var limits = map[string]any{
 	"spec.MaxParts":                 spec.MaxParts,
 	"spec.MaxDocumentBytes":         spec.MaxDocumentBytes,
 	"api.MaxUploadBytes":            api.MaxUploadBytes,
+	"fsm.MaxDeletions":              fsm.MaxDeletions,
 	"fsm.MaxSpecificationVersions":  fsm.MaxSpecificationVersions,
 	"spec.MaxModelTransitions":      spec.MaxModelTransitions,
 	"fsm.MaxDeviations":             fsm.MaxDeviations,

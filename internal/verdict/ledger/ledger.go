@@ -141,6 +141,21 @@ func (l Ledger) Retire(namespace, spec string, version uint64) {
 	}
 }
 
+// Forget removes the entries of a specification to which nothing was added after a time.
+func (l Ledger) Forget(namespace, spec string, through int64) {
+	for _, e := range l.Of(namespace, spec) {
+		if e.Last > through {
+			continue
+		}
+		l.entries.Delete(e)
+		shared := group(e.Key)
+		l.named[shared]--
+		if l.named[shared] == 0 {
+			delete(l.named, shared)
+		}
+	}
+}
+
 // Reports returns the reports that the entries have kept.
 func (l Ledger) Reports() (list []*statev1.ReportRecord) {
 	for e := range l.All() {

@@ -1606,8 +1606,11 @@ type Decision struct {
 	Time      int64                  `protobuf:"varint,8,opt,name=time,proto3" json:"time,omitempty"`
 	Until     int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
 	// What the decision has seen: when a shard stored the last occurrence, and how many there were.
-	SeenTime      int64  `protobuf:"varint,10,opt,name=seen_time,json=seenTime,proto3" json:"seen_time,omitempty"`
-	SeenCount     uint64 `protobuf:"varint,11,opt,name=seen_count,json=seenCount,proto3" json:"seen_count,omitempty"`
+	SeenTime  int64  `protobuf:"varint,10,opt,name=seen_time,json=seenTime,proto3" json:"seen_time,omitempty"`
+	SeenCount uint64 `protobuf:"varint,11,opt,name=seen_count,json=seenCount,proto3" json:"seen_count,omitempty"`
+	// For a deletion: the highest deleted version that the catalog has removed. Later versions get higher numbers. The deletion
+	// without a specification stands for all whose notes had to make room. From feature level 10 on.
+	LastVersion   uint64 `protobuf:"varint,12,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1715,6 +1718,13 @@ func (x *Decision) GetSeenTime() int64 {
 func (x *Decision) GetSeenCount() uint64 {
 	if x != nil {
 		return x.SeenCount
+	}
+	return 0
+}
+
+func (x *Decision) GetLastVersion() uint64 {
+	if x != nil {
+		return x.LastVersion
 	}
 	return 0
 }
@@ -3773,8 +3783,11 @@ func (x *SetRetention) GetTombstones() uint64 {
 // shard, unless an instance or another record there still refers to it. The shard keeps a
 // note of the dropped version, so that the version is not installed again.
 type DropSpecification struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// When the specification was deleted, in Unix nanoseconds; 0 if it exists. With its last version, the shard forgets what it
+	// had counted for the specification until then. From feature level 10 on.
+	DeletedAt     int64 `protobuf:"varint,2,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3814,6 +3827,13 @@ func (x *DropSpecification) GetSpec() *SpecKey {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *DropSpecification) GetDeletedAt() int64 {
+	if x != nil {
+		return x.DeletedAt
+	}
+	return 0
 }
 
 type AcknowledgeOutbox struct {
@@ -4297,7 +4317,7 @@ func (x *ChangeSettings) GetAutoSplit() bool {
 }
 
 // RetireSpecification begins to retire a version of a specification that has enough
-// newer versions. The catalog forgets the version once every shard has dropped it.
+// newer versions, or that was deleted. The catalog forgets the version once every shard has dropped it.
 type RetireSpecification struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6908,7 +6928,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\acontent\x18\x06 \x01(\fR\acontent\x12\x12\n" +
 	"\x04time\x18\a \x01(\x03R\x04time\"G\n" +
 	"\x0eMarkDeviations\x125\n" +
-	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\x90\x02\n" +
+	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\xb3\x02\n" +
 	"\bDecision\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x0e\n" +
@@ -6922,7 +6942,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\tseen_time\x18\n" +
 	" \x01(\x03R\bseenTime\x12\x1d\n" +
 	"\n" +
-	"seen_count\x18\v \x01(\x04R\tseenCount\"\x93\x01\n" +
+	"seen_count\x18\v \x01(\x04R\tseenCount\x12!\n" +
+	"\flast_version\x18\f \x01(\x04R\vlastVersion\"\x93\x01\n" +
 	"\x10MigrateInstances\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
 	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\x12\x14\n" +
@@ -7100,9 +7121,11 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x14request_window_nanos\x18n \x01(\x03R\x12requestWindowNanos\x12\x1e\n" +
 	"\n" +
 	"tombstones\x18o \x01(\x04R\n" +
-	"tombstones\"?\n" +
+	"tombstones\"^\n" +
 	"\x11DropSpecification\x12*\n" +
-	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\"-\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12\x1d\n" +
+	"\n" +
+	"deleted_at\x18\x02 \x01(\x03R\tdeletedAt\"-\n" +
 	"\x11AcknowledgeOutbox\x12\x18\n" +
 	"\athrough\x18\x01 \x01(\x04R\athrough\"\xbb\x01\n" +
 	"\n" +
