@@ -89,8 +89,8 @@ func TestAttach(t *testing.T) {
 	run(3, "spex attach Order --out x", `has no table "Order": did you mean "order"?`)
 	run(2, "spex attach order --out x --amount sum", `--amount: order has no column "sum"`)
 	const attach = "spex attach order --out 'my shop' --for 1h"
-	refusal := run(3, attach, "the database is not ready", "REPLICA IDENTITY FULL locks a table")
-	run(0, regexp.MustCompile(`psql .*`).FindString(refusal)+" -v ON_ERROR_STOP=1")
+	refusal := run(3, attach, "the database is not ready", "REPLICA IDENTITY FULL logs the whole old row", "  - public.payments: ")
+	run(0, regexp.MustCompile(`psql .*`).FindString(refusal))
 
 	watch := d.shell(attach)
 	d.await("the watch", func() bool { return strings.Contains(watch.output(), "watching order") })
@@ -161,6 +161,51 @@ func TestAttach(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(d.home, "my shop", "specs", "parcel.yaml")); err == nil {
 		t.Error("the specification of a table that is left out is still there")
+	}
+}
+
+// With the role of the application, the printed commands lead to a running ingest that has a role of its own, and back.
+func TestAttachWithTheRoleOfTheApplication(t *testing.T) {
+	t.Parallel()
+	d := startDatabase(t)
+	d.sql("%s", shopSQL)
+	d.sql("call shop(30, true)")
+	d.sql(`create role app login password 'sesame'; grant all on all tables in schema public to app;
+alter table "order" enable row level security; create policy few on "order" using (id < 4)`)
+	application := strings.Replace(d.URL("postgres"), "postgres@", "app:sesame@", 1)
+	url := "DATABASE_URL='" + application + "'"
+	run := func(line string, wants ...string) string {
+		t.Helper()
+		j := d.shell("env " + url + " " + line)
+		<-j.done
+		expectParts(t, j.output(), wants...)
+		return j.output()
+	}
+	const attach = "spex attach order --out out --for 1ms"
+	refusal := run(attach, "Row security may hide rows")
+	printed := regexp.MustCompile(`(?s)(psql [^\n]* -f \S+).*\\password (\w+).*export (\S+)`).FindStringSubmatch(refusal)
+	if printed == nil || strings.Contains(refusal, "sesame") {
+		t.Fatal(refusal)
+	}
+	run(strings.Replace(printed[1], "ADMIN", "postgres", 1), "DO")
+	run(`psql "$DATABASE_URL" -c 'select count(*) from "order"'`, " 3\n")
+	d.sql("alter role %s password 'secret'", printed[2])
+	url = strings.Replace(printed[3], "PASSWORD", "secret", 1)
+
+	run(attach, "from 30 existing rows (", "with a history)")
+	run("spex spec apply out/specs/*.yaml", "order version 1 applied")
+	ingest := d.shell("env " + url + " spex ingest out/mapping.yaml")
+	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })
+	d.sql(`update "order" set state = 'shipped' where id = 11`)
+	d.awaitSlot()
+	if _, flagged := d.histories(); !flagged["order-11"] {
+		t.Errorf("flagged %v", flagged)
+	}
+	ingest.end(syscall.SIGTERM)
+	out := run("spex ingest drop-slot out/mapping.yaml | sed -n '/^DO /,$p' | psql '" + d.URL("postgres") + "'")
+	left := d.sql(`select relname from pg_class where relreplident = 'f' union select pubname from pg_publication union select rolname from pg_roles where rolname ~ 'spex'`)
+	if len(left) > 0 {
+		t.Errorf("%v is left after:\n%s", left, out)
 	}
 }
 

@@ -30,8 +30,8 @@ func TestPostgresMigrationsAreNotSilent(t *testing.T) {
 	d.awaitListed(`inherit from public.orders are not read ("public.archive")`)
 
 	d.sql("alter table orders replica identity default; update orders set amount = 6 where id = 3")
-	d.awaitListed(`old.yaml:4 needs the old value of amount, which the replica identity of public.orders lacks. Have the owner run: ALTER TABLE "public"."orders" REPLICA IDENTITY FULL;`)
-	d.sql("alter table orders replica identity full")
+	d.awaitListed(`old.yaml:4 needs the old value of amount, which the replica identity of public.orders lacks. 'spex ingest MAPPING --dry-run' prints the SQL`)
+	<-d.shell(`spex ingest old.yaml --dry-run 2>&1 | sed -n '/^DO /,$p' | psql "$DATABASE_URL"`).done
 	d.awaitListed("has skipped 1 record")
 
 	d.sql("alter table orders rename status to state; update orders set state = 'paid' where id = 1")

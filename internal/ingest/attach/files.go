@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/text/termtext"
 )
@@ -113,11 +112,11 @@ func (d *Dir) WriteAll(mapping []byte, specs []Spec) error {
 	return d.Write(d.Mapping(), mapping)
 }
 
-// PrepareSQL returns the statements of a database that is not ready, after the problems that they solve.
-func PrepareSQL(problems []string, e *postgres.NotReady) []byte {
-	text := fmt.Appendf(nil, "-- Makes the database ready for Spex. Have %s run it. It changes no row, and solves this:\n", e.Who)
+// PrepareSQL returns the script for a database that is not ready, after the problems that were found.
+func PrepareSQL(problems []string, sql string) []byte {
+	text := []byte("-- spex attach has found:\n")
 	for _, problem := range problems {
 		text = fmt.Appendf(text, "--   %s\n", termtext.Visible(problem))
 	}
-	return fmt.Appendf(text, "%s\n", strings.Join(e.Statements, "\n"))
+	return fmt.Appendf(text, "--\n%s\n--\n", sql)
 }

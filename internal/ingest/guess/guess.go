@@ -56,6 +56,8 @@ type Plan struct {
 	chosen map[string]map[*schema.Table]string
 	keys   map[*schema.Table][]schema.ForeignKey
 	sample schema.Sample
+	// sampled is the result of Sampled.
+	sampled []*schema.Table
 }
 
 // LeftOut is a table with a reason.
@@ -147,6 +149,10 @@ func New(root *schema.Table, tables []*schema.Table, o Options) (*Plan, error) {
 // Refine takes a sample of the Picks.
 func (p *Plan) Refine(sample schema.Sample) error {
 	p.sample = sample
+	p.dropStrangers()
+	for _, pick := range p.Picks() {
+		p.sampled = append(p.sampled, pick.Table)
+	}
 	p.dropShared()
 	for _, n := range p.Nodes {
 		if n.Status == nil {
@@ -172,6 +178,9 @@ func (p *Plan) Refine(sample schema.Sample) error {
 	}
 	return nil
 }
+
+// Sampled returns the tables whose rows Refine must see to come to the same plan again. A table may be in the list twice.
+func (p *Plan) Sampled() []*schema.Table { return p.sampled }
 
 // Picks says which rows the guesses need.
 func (p *Plan) Picks() []schema.Pick {

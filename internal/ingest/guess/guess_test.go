@@ -298,3 +298,31 @@ func TestAColumnWithManyValuesIsNoStatus(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAPartOfANameLinksATableOnlyIfRowsDo(t *testing.T) {
+	const shop = `orders: *id status:text
++ 1 new; 2 paid
+order_transactions: *id order_id>orders amount:decimal status:text
++ 1 2 10 settled
+`
+	for _, c := range []struct {
+		child string
+		o     Options
+		taken bool
+	}{
+		{child: "runs: *id transaction_id state:text"},
+		{child: "runs: *id transaction_id state:text", o: Options{Children: map[string]string{"runs": ""}}, taken: true},
+		{child: "runs: *id transaction_id state:text\n+ 1 1 done", taken: true},
+		{child: "runs: *id transaction_id>order_transactions state:text", taken: true},
+		{child: "runs: *id order_transaction_id state:text", taken: true},
+		{child: "order_runs: *id transaction_id state:text", taken: true},
+	} {
+		p, err := planOf(shop+c.child, c.o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if taken := len(p.Nodes) == 3; taken != c.taken || !taken && !strings.Contains(summary(p), "without runs") {
+			t.Errorf("%s gives\n%s", c.child, summary(p))
+		}
+	}
+}

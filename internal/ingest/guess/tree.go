@@ -327,6 +327,37 @@ func (p *Plan) dropShared() {
 	p.prune()
 }
 
+// dropStrangers drops the children that only a part of a name links to their parent, unless the sample has a row that bears it out.
+func (p *Plan) dropStrangers() {
+	dropped := map[*Node]bool{}
+	for _, n := range p.Nodes {
+		_, forced := p.chosen[flagChild][n.Table]
+		switch {
+		case dropped[n.Parent]:
+			dropped[n] = true
+		case !forced && len(p.sample.Rows[n.Table]) == 0 && n.hasVagueKey():
+			dropped[n] = true
+			why := fmt.Sprintf("only the name %s links it to %s, and no row of the sample does; %s takes it in", n.Columns[0], n.Parent.Table.Name, flagChild)
+			p.LeftOut = append(p.LeftOut, LeftOut{n.Table, why})
+		}
+	}
+	p.Nodes = slices.DeleteFunc(p.Nodes, func(n *Node) bool { return dropped[n] })
+}
+
+// hasVagueKey reports whether the key to the parent is no foreign key, and lacks a word of the parent's name that the child's name
+// lacks too. transaction_id is vague for order_transactions, but order_id in shop_payments is not for shop_orders.
+func (n *Node) hasVagueKey() bool {
+	if n.Parent == nil || !slices.Equal(n.Targets, n.Parent.Table.Key) || n.shared {
+		return false
+	}
+	isOwn := func(k schema.ForeignKey) bool { return slices.Equal(k.Columns, n.Columns) }
+	leadsHere := func(k schema.ForeignKey) bool { return k.To == n.Table.String() }
+	if slices.ContainsFunc(n.Table.ForeignKeys, isOwn) || slices.ContainsFunc(n.Parent.Table.ForeignKeys, leadsHere) {
+		return false
+	}
+	return len(besides(n.Parent.Table.Name, slices.Concat(words(n.Columns[0]), words(n.Table.Name)))) > 0
+}
+
 // valuesOf joins the values of some columns of a row.
 func valuesOf(row schema.Row, columns []string) string {
 	var values []string

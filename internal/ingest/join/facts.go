@@ -36,7 +36,7 @@ func (c *commit) own(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*re
 	}
 	facts, err := c.became(m, t, f, n)
 	if len(facts) == 0 && err == nil && !n.Whole && f.Kind == mapping.Once && n.Last == c.number && m.Lacks(f, n.After) {
-		err = fmt.Errorf("once (%s) reads a large value that the update did not send: run ALTER TABLE %q REPLICA IDENTITY FULL", f.Place, t.Name)
+		err = fmt.Errorf("once (%s) reads a large value that the update did not send: table %s needs REPLICA IDENTITY FULL, which docs/postgres.md says how to set safely", f.Place, t.Name)
 	}
 	return facts, err
 }
@@ -61,7 +61,7 @@ func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]
 		}
 	}
 	if n.Moved && !n.Known && f.Kind == mapping.Once {
-		return nil, fmt.Errorf("once (%s) cannot tell whether the row has counted under its old key: run ALTER TABLE %q REPLICA IDENTITY FULL", f.Place, t.Name)
+		return nil, fmt.Errorf("once (%s) cannot tell whether the row has counted under its old key: table %s needs REPLICA IDENTITY FULL, which docs/postgres.md says how to set safely", f.Place, t.Name)
 	}
 	var held []*request
 	var earlier error // it was counted in its time

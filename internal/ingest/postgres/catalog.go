@@ -28,6 +28,7 @@ type server struct {
 	Guarded, Standbys bool
 	// Replicates is set if the role may use slots. RDS grants that by a role of its own.
 	Replicates, RDS bool
+	Superuser       bool
 	// Service is the key of a hosted database in services, and NoAlterSystem is set if that command is switched off.
 	Service       string
 	NoAlterSystem bool
@@ -48,7 +49,7 @@ select current_setting('server_version_num')::int as version, current_database()
   current_setting('max_replication_slots')::int as maxslots, (select count(*) from pg_replication_slots) as usedslots,
   current_setting('max_wal_senders')::int as maxsenders,
   rolsuper or rolreplication or coalesce(pg_has_role(to_regrole('rds_replication'), 'member'), false) as replicates,
-  to_regrole('rds_replication') is not null as rds, ` + serviceSQL() + ` as service,
+  rolsuper as superuser, to_regrole('rds_replication') is not null as rds, ` + serviceSQL() + ` as service,
   current_setting('allow_alter_system', true) = 'off' as noaltersystem,
   pg_backend_pid() as backend, pg_current_wal_lsn() - '0/0' as written
 from pg_roles where rolname = current_user`
@@ -58,11 +59,13 @@ type publication struct {
 	Inserts, Updates, Deletes, Truncates, ViaRoot bool
 	// Stored is set if it sends stored generated columns, as it can from version 18 on.
 	Stored bool
+	// Note is its comment.
+	Note string
 }
 
 const publicationSQL = `
 select pubinsert as inserts, pubupdate as updates, pubdelete as deletes, pubtruncate as truncates, pubviaroot as viaroot,
-  to_jsonb(p) ->> 'pubgencols' = 's' as stored
+  to_jsonb(p) ->> 'pubgencols' = 's' as stored, obj_description(p.oid, 'pg_publication') as note
 from pg_publication p where pubname = $1`
 
 // A table is one of the mapping's, as the catalog describes it.
@@ -172,6 +175,9 @@ type part struct {
 	// Full is set for REPLICA IDENTITY FULL. Otherwise Identity has the columns, if there is a replica identity.
 	Full     bool
 	Identity []string
+	// Index names the index of REPLICA IDENTITY USING INDEX, and Nothing is set for NOTHING, or if that index is gone.
+	Index   string
+	Nothing bool
 	// Readable is set if the role may read the part under its own name.
 	Readable bool
 
@@ -186,6 +192,8 @@ with recursive tree(oid) as (select $1::oid union all
   select inhrelid from pg_inherits join tree on inhparent = tree.oid join pg_class on pg_class.oid = inhrelid and relispartition)
 select c.oid::int8, c.relfilenode::int8 as file, n.nspname as schema, c.relname as name, c.relpersistence <> 'p' as unlogged,
   c.relreplident = 'f' as full, array(` + keySQL + identityIndexSQL + `) as identity,
+  (select relname from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and indisreplident) as index,
+  c.relreplident in ('n', 'i') and not exists (select from pg_index where indrelid = c.oid and indisreplident) as nothing,
   has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') and not row_security_active(c.oid) as readable
 from tree join pg_class c on c.oid = tree.oid join pg_namespace n on n.oid = c.relnamespace where c.relkind = 'r' order by c.oid`
 

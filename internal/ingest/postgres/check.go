@@ -2,9 +2,7 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,8 +22,7 @@ type setup struct {
 // findings are what keeps a database from being read, or from being read without harm.
 type findings struct {
 	problems, warnings []string
-	// repairs must run before publishing: a publication makes the updates of a table without a replica identity fail.
-	repairs, publishing []string
+	repairs            repairs
 	// needsPerson is set if a problem has no statement that is right for everybody.
 	needsPerson bool
 	// unmet counts the problems that are needs of the mapping.
@@ -39,50 +36,23 @@ type findings struct {
 	wantsStored bool
 }
 
-// add notes a problem with the statement that repairs it, or with "".
-func (f *findings) add(sql, format string, args ...any) {
+// note notes a problem that the repairs solve.
+func (f *findings) note(format string, args ...any) {
 	if problem := fmt.Sprintf(format, args...); !slices.Contains(f.problems, problem) {
 		f.problems = append(f.problems, problem)
 	}
-	f.needsPerson = f.needsPerson || sql == ""
-	if sql != "" && !slices.Contains(f.repairs, sql) {
-		f.repairs = append(f.repairs, sql)
-	}
+}
+
+// add notes a problem that is left to a person.
+func (f *findings) add(format string, args ...any) {
+	f.note(format, args...)
+	f.needsPerson = true
 }
 
 func (f *findings) warn(format string, args ...any) {
 	if warning := fmt.Sprintf(format, args...); !slices.Contains(f.warnings, warning) {
 		f.warnings = append(f.warnings, warning)
 	}
-}
-
-// needsSuperuser finds the statements that the owner of a database may not run.
-var needsSuperuser = regexp.MustCompile(`^(ALTER SYSTEM|ALTER ROLE|GRANT rds_replication) `)
-
-// err lists the problems, and the statements for the owner. It is nil without problems.
-func (f *findings) err(database string) error {
-	if len(f.problems) == 0 {
-		return nil
-	}
-	lines := []error{fmt.Errorf("database %q is not ready", database)}
-	for _, problem := range f.problems {
-		lines = append(lines, errors.New("  - "+problem))
-	}
-	statements := f.repairs
-	if !f.needsPerson {
-		statements = append(statements, f.publishing...)
-	}
-	who := "its owner"
-	if len(statements) > 0 {
-		if slices.ContainsFunc(statements, needsSuperuser.MatchString) {
-			who = "a superuser"
-		}
-		lines = append(lines, fmt.Errorf("have %s run this, and start again (Spex itself changes nothing there)", who))
-	}
-	for _, statement := range statements {
-		lines = append(lines, errors.New("  "+statement))
-	}
-	return fatal{&NotReady{f.problems, statements, who, f.needsPerson, lines}} // the command line escapes all other line breaks
 }
 
 // check reads the catalog, and returns a fatal error unless the tables can be read without harm.
@@ -99,11 +69,11 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	if err != nil {
 		return nil, err
 	}
-	publications, err := query[*publication](ctx, d, publicationSQL, s.Publication)
+	p, err := s.findPublication(ctx, d)
 	if err != nil {
-		return nil, fmt.Errorf("look up publication %s: %w", s.Publication, err)
+		return nil, err
 	}
-	f := findings{version: srv.Version, publicationName: s.Publication, publication: append(publications, nil)[0]}
+	f := findings{version: srv.Version, publicationName: s.Publication, publication: p}
 	wanted := 0
 	if start {
 		wanted = s.slotsWanted(slots)
@@ -119,9 +89,9 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 		case err != nil:
 			return nil, err
 		case t == nil:
-			f.add("", "There is no table %s. Write SCHEMA.TABLE, with capitals where the name has them.", name)
+			f.add("There is no table %s. Write SCHEMA.TABLE, with capitals where the name has them.", name)
 		case t.Kind != "r" && t.Kind != "p":
-			f.add("", "%s is a view or a foreign table, whose changes PostgreSQL does not log. Name the table behind it.", t)
+			f.add("%s is a view or a foreign table, whose changes PostgreSQL does not log. Name the table behind it.", t)
 		case !slices.ContainsFunc(found.tables, func(other *table) bool { return other.OID == t.OID }):
 			f.checkRights(t, srv.Role)
 			found.tables = append(found.tables, t)
@@ -133,17 +103,32 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	}
 	f.checkPublication(found.tables)
 	found.unread = f.checkUnread(found.tables)
-	if len(f.publishing) > 0 && len(slots) > 0 && !s.ReadOnly && !s.remembers() {
+	publishes := len(f.repairs.unpublished) > 0 || f.repairs.viaRoot
+	if publishes && len(slots) > 0 && !s.ReadOnly && !s.remembers() {
 		f.problems = append(f.problems, "The slot lacks the changes that were not published. Run 'spex ingest drop-slot' too, so that all rows are read again.")
 	}
 	found.warnings = f.warnings
 	if s.connected && f.unmet > 0 && f.unmet == len(f.problems) {
-		return nil, unmet{f.problems, f.repairs}
+		return nil, unmet{problems: f.problems, hasSQL: !f.needsPerson}
 	}
 	if len(f.problems) == 0 {
 		s.tell(found)
+		return found, nil
 	}
-	return found, f.err(srv.Database)
+	prepared, err := s.prepare(ctx, d, found, &f)
+	if err != nil {
+		return nil, err
+	}
+	return found, fatal{prepared.notReady(&f)}
+}
+
+// findPublication returns nil if the mapping's publication does not exist.
+func (s *reader) findPublication(ctx context.Context, d *db) (*publication, error) {
+	found, err := query[*publication](ctx, d, publicationSQL, s.Publication)
+	if err != nil {
+		return nil, fmt.Errorf("look up publication %s: %w", s.Publication, err)
+	}
+	return append(found, nil)[0], nil
 }
 
 // tell logs the warnings that are new in this run, and keeps what is not read for the status.
@@ -158,49 +143,52 @@ func (s *reader) tell(found *setup) {
 
 // checkServer takes the number of slots that must be free.
 func (f *findings) checkServer(srv server, wanted int) {
-	set := func(name string, value any, format string, args ...any) {
+	set := func(name string, was, value any, format string, args ...any) {
 		if how := srv.howToSet(name, fmt.Sprint(value)); how != "" {
 			f.problems = append(f.problems, fmt.Sprintf(format, args...)+" To change that, "+how+", and restart the server.")
 		} else {
-			f.add(fmt.Sprintf("ALTER SYSTEM SET %s = %v; -- then restart PostgreSQL", name, value), format, args...)
+			f.note(format, args...)
+			f.repairs.settings = append(f.repairs.settings, setting{name, fmt.Sprint(value), fmt.Sprint(was)})
 		}
 	}
 	if srv.WALLevel != "logical" {
-		set("wal_level", "logical", "wal_level is %s, and must be logical.", srv.WALLevel)
+		set("wal_level", srv.WALLevel, "logical", "wal_level is %s, and must be logical.", srv.WALLevel)
 	}
 	if srv.MaxSenders == 0 {
-		set("max_wal_senders", 10, "max_wal_senders is 0.")
+		set("max_wal_senders", 0, 10, "max_wal_senders is 0.")
 	}
 	if srv.MaxSlots-srv.UsedSlots < wanted {
-		set("max_replication_slots", srv.UsedSlots+4, "%d of %d replication slots are in use, and the start needs %d more.", srv.UsedSlots, srv.MaxSlots, wanted)
+		set("max_replication_slots", srv.MaxSlots, srv.UsedSlots+4, "%d of %d replication slots are in use, and the start needs %d more.", srv.UsedSlots, srv.MaxSlots, wanted)
 	}
 	if srv.Version >= 170000 && srv.Standbys && !srv.Guarded {
 		f.warn("synchronized_standby_slots is empty, so Spex may read changes that a standby lacks, and a failover then leaves a gap. Name the slots of the standbys there")
 	}
 	if !srv.Replicates {
-		sql := "ALTER ROLE " + identifier(srv.Role) + " REPLICATION;"
-		if srv.RDS {
-			sql = "GRANT rds_replication TO " + identifier(srv.Role) + ";"
-		}
-		f.add(sql, "Role %s may not use replication.", srv.Role)
+		f.lackRight("Role %s may not use replication.", srv.Role)
 	}
 	for name := range strings.FieldsFuncSeq(srv.SyncStandbys, func(r rune) bool { return strings.ContainsRune(` ,()"`, r) }) {
 		if name == "*" || strings.EqualFold(name, srv.Application) {
-			f.add("", "synchronous_standby_names has %s, so commits could wait for Spex as if it were a standby. List only the names of the standbys there.", name)
+			f.add("synchronous_standby_names has %s, so commits could wait for Spex as if it were a standby. List only the names of the standbys there.", name)
 		}
 	}
 }
 
 func (f *findings) checkRights(t *table, role string) {
 	if !t.Usage {
-		f.add("GRANT USAGE ON SCHEMA "+identifier(t.Schema)+" TO "+identifier(role)+";", "Role %s may not use the schema of %s.", role, t)
+		f.lackRight("Role %s may not use the schema of %s.", role, t)
 	}
 	if !t.Select {
-		f.add("GRANT SELECT ON "+t.quoted()+" TO "+identifier(role)+";", "Role %s may not read %s.", role, t)
+		f.lackRight("Role %s may not read %s.", role, t)
 	}
 	if t.RowSecurity {
-		f.add("ALTER ROLE "+identifier(role)+" BYPASSRLS;", "Row security may hide rows of %s from role %s.", t, role)
+		f.lackRight("Row security may hide rows of %s from role %s.", t, role)
 	}
+}
+
+// lackRight notes a problem that a role for Spex solves.
+func (f *findings) lackRight(format string, args ...any) {
+	f.note(format, args...)
+	f.repairs.role = true
 }
 
 // checkUnread returns what it says of the rows that seem to be in the tables, and are in others.
@@ -232,40 +220,36 @@ func without(names, others []string) []string {
 
 func (f *findings) checkPublication(tables []*table) {
 	name, p := f.publicationName, f.publication
-	var missing, quoted []string
+	var missing []string
 	needsRoot := false
 	for _, t := range tables {
 		needsRoot = needsRoot || t.Kind == "p"
 		if !t.Published && t.Member && t.Partition && p.ViaRoot {
-			f.add("", "%s is a partition, whose changes publication %s sends under the name of the table above it. Name that table in the mapping.", t, name)
+			f.add("%s is a partition, whose changes publication %s sends under the name of the table above it. Name that table in the mapping.", t, name)
 		}
 		if !t.Published && !t.Member {
-			// Without ONLY, the tables that inherit from it would be published unchecked.
-			missing, quoted = append(missing, t.String()), append(quoted, "ONLY "+t.quoted())
+			missing = append(missing, t.String())
+			f.repairs.unpublished = append(f.repairs.unpublished, t)
 		}
-	}
-	publish := func(sql, format string, args ...any) {
-		f.problems, f.publishing = append(f.problems, fmt.Sprintf(format, args...)), append(f.publishing, sql)
 	}
 	if p == nil {
-		options := "publish_via_partition_root = true"
-		if f.wantsStored {
-			options += ", " + publishStored
-		}
-		publish("CREATE PUBLICATION "+identifier(name)+" FOR TABLE "+strings.Join(quoted, ", ")+" WITH ("+options+");", "There is no publication %s.", name)
+		f.note("There is no publication %s.", name)
 		return
 	}
-	alter := "ALTER PUBLICATION " + identifier(name)
+	ifShared := " If others read it too, name a new publication in the mapping instead."
+	if _, own := p.formerIdentities(); own {
+		ifShared = ""
+	}
 	if len(missing) > 0 {
-		publish(alter+" ADD TABLE "+strings.Join(quoted, ", ")+";", "Publication %s lacks %s.", name, strings.Join(missing, ", "))
+		f.note("Publication %s lacks %s.%s", name, strings.Join(missing, ", "), ifShared)
 	}
 	if needsRoot && !p.ViaRoot {
-		publish(alter+" SET (publish_via_partition_root = true);",
-			"Publication %s sends the changes of partitions under their own names. If others read it too, name a new publication in the mapping instead.", name)
+		f.note("Publication %s sends the changes of partitions under their own names.%s", name, ifShared)
+		f.repairs.viaRoot = true
 	}
 	if !p.Inserts || !p.Updates {
 		// Its other tables may have no replica identity.
-		f.add("", "Publication %s leaves out inserts or updates. Name a new publication in the mapping.", name)
+		f.add("Publication %s leaves out inserts or updates. Name a new publication in the mapping.", name)
 	}
 	if !p.Deletes || !p.Truncates {
 		f.warn("publication %s leaves out DELETE or TRUNCATE, so the instances of such rows stay", name)

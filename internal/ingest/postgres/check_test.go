@@ -8,16 +8,14 @@ import (
 	"testing"
 )
 
-// repair runs the statements at the end of a message.
+// repair runs the SQL at the end of a message.
 func (f *fixture) repair(message string) {
 	f.Helper()
-	_, statements, ok := strings.Cut(message, "changes nothing there)\n")
+	_, sql, ok := strings.Cut(message, "\n\n")
 	if !ok {
-		f.Fatalf("no statements in:\n%s", message)
+		f.Fatalf("no SQL in:\n%s", message)
 	}
-	for statement := range strings.Lines(statements) {
-		f.sql(statement)
-	}
+	f.sql(sql)
 }
 
 func TestChecks(t *testing.T) {
@@ -96,8 +94,9 @@ func TestThePrintedSQLGivesAPlainRoleWhatItNeeds(t *testing.T) {
 	f.wantText(unknown, "refuses a parameter")
 	f.url = strings.Replace(f.url, "sesame=1", "schema=public", 1)
 	message := f.failure(f.start())
-	f.wantText(message, "may not use replication", "may not use the schema", "may not read", "Row security", "have a superuser run")
+	f.wantText(message, "may not use replication", "may not use the schema", "may not read", "Row security", "Have a superuser read and run")
 	f.repair(message)
+	f.switchRole(message)
 	f.start()
 	f.settle()
 	f.sql("update " + table + " set state = 'b'")
@@ -114,7 +113,7 @@ func TestThePrintedSQLGivesAPlainRoleWhatItNeeds(t *testing.T) {
 func TestChecksOfTheServer(t *testing.T) {
 	f := newFixture(t, ownServer(t, "wal_level=replica", "max_replication_slots=1", "synchronous_standby_names=ANY 1 (a, *)", "synchronous_commit=local"), plainTable)
 	f.config.Tables = []string{"t", "T"}
-	f.wantText(f.failure(f.start()), "ALTER SYSTEM SET wal_level = logical;", "max_replication_slots = 4", "commits could wait for Spex", "There is no table T.", "have a superuser run")
+	f.wantText(f.failure(f.start()), "ALTER SYSTEM SET wal_level = logical;", "max_replication_slots = 4", "commits could wait for Spex", "There is no table T.", "Have a superuser run")
 }
 
 func TestASlotOfAnotherProgramIsLeftAlone(t *testing.T) {

@@ -44,3 +44,25 @@ func (srv server) howToSet(name, value string) string {
 	}
 	return fmt.Sprintf("set %s %s", setting, host.place)
 }
+
+// slotLimit is the setting that limits the WAL of every slot.
+const slotLimit = "max_slot_wal_keep_size"
+
+// howToLimitSlots returns the SQL or the words that limit the slots to 10 GB.
+func (srv server) howToLimitSlots() string {
+	if how := srv.howToSet(slotLimit, "10240"); how != "" {
+		return how
+	}
+	return alterSystem(slotLimit, "'10GB'") + " SELECT pg_reload_conf(); -- one at a time"
+}
+
+// administrator says who may run a script, which may make or drop a role.
+func (srv server) administrator(forRole bool) string {
+	switch {
+	case !forRole:
+		return "the owner of the database and its tables"
+	case srv.Service != "":
+		return "an administrator who owns the tables and may create roles"
+	}
+	return "a superuser"
+}

@@ -24,7 +24,7 @@ func (f *findings) checkIdentity(t *table) {
 	for _, p := range t.parts {
 		name := p.Schema + "." + p.Name
 		if p.Unlogged {
-			f.add("", "%s is unlogged, so PostgreSQL does not log its changes.", name)
+			f.add("%s is unlogged, so PostgreSQL does not log its changes.", name)
 			continue
 		}
 		if !p.Full && len(p.Identity) == 0 {
@@ -32,11 +32,12 @@ func (f *findings) checkIdentity(t *table) {
 			continue
 		}
 		if flaw, remedy := f.flaw(t, p); flaw != "" {
-			f.add("", "%s %s: %s. %s", name, flaw, fails, remedy)
+			f.add("%s %s: %s. %s", name, flaw, fails, remedy)
 			continue
 		}
 		if column := f.generatedIn(t, p, "s"); column != "" && !t.Listed {
 			f.sendStored("The replica identity of %s has the generated column %s, which publication %s leaves out: %s.", name, column, f.publicationName, fails)
+			f.hurryStored(t)
 		}
 		f.wantsStored = f.wantsStored || p.Full && f.version >= 180000 // so that a migration may add such a column
 		if need, lacking := t.lacksOld(p); lacking {
@@ -86,13 +87,14 @@ func (f *findings) checkNewPartitions(t *table) bool {
 	}
 	switch column := f.generatedIn(t, future, "s"); {
 	case flaw != "" && !t.Published && !t.Member:
-		f.add("", "%s is partitioned and %s: once it is published, every UPDATE and DELETE in a new partition fails. %s", t, flaw, remedy)
+		f.add("%s is partitioned and %s: once it is published, every UPDATE and DELETE in a new partition fails. %s", t, flaw, remedy)
 		return false
 	case flaw != "":
 		f.warn("%s is partitioned and %s: as it is published, every UPDATE and DELETE in a new partition fails until that gets a replica identity. %s", t, flaw, remedy)
 	case column != "" && !t.Listed:
 		f.sendStored("The primary key of %s has the generated column %s, which publication %s leaves out: every UPDATE and DELETE in a new partition fails.",
 			t, column, f.publicationName)
+		f.hurryStored(t)
 	}
 	return true
 }
@@ -112,19 +114,29 @@ func (f *findings) makeFull(t *table, p part, problem, otherwise string) {
 		}
 	}
 	if obstacle != "" {
-		f.add("", "%s REPLICA IDENTITY FULL would make its updates fail, since %s. %s", problem, obstacle, otherwise)
+		f.add("%s REPLICA IDENTITY FULL would make its updates fail, since %s. %s", problem, obstacle, otherwise)
 		return
 	}
 	if f.wantsStored = f.wantsStored || f.version >= 180000; stored != "" {
 		f.sendStored("With REPLICA IDENTITY FULL, publication %s must send the generated column %s of %s.", f.publicationName, stored, t)
 	}
-	f.add("ALTER TABLE "+p.quoted()+" REPLICA IDENTITY FULL;", "%s", problem)
+	f.note("%s", problem)
+	if !slices.ContainsFunc(f.repairs.full, func(other part) bool { return other.OID == p.OID }) {
+		f.repairs.full = append(f.repairs.full, p)
+	}
 }
 
 // sendStored has the publication send stored generated columns. It notes the problem if one exists that does not.
 func (f *findings) sendStored(format string, args ...any) {
 	if f.wantsStored = true; f.publication != nil && !f.publication.Stored {
-		f.add("ALTER PUBLICATION "+identifier(f.publicationName)+" SET ("+publishStored+");",
-			format+" If others read the publication too, name a new one in the mapping instead.", args...)
+		f.note(format+" If others read the publication too, name a new one in the mapping instead.", args...)
+		f.repairs.stored = true
+	}
+}
+
+// hurryStored follows sendStored if the writes of a table depend on it.
+func (f *findings) hurryStored(t *table) {
+	if f.repairs.stored && (t.Published || t.Member) {
+		f.repairs.storedIsUrgent = true
 	}
 }

@@ -10,12 +10,16 @@ import (
 )
 
 // unmet is the error of a database that has lost what the mapping needs. It is an outage, which a person ends.
-type unmet struct{ problems, repairs []string }
+type unmet struct {
+	problems []string
+	// hasSQL is set if a script solves them. It is too long for the one line of an outage.
+	hasSQL bool
+}
 
 func (u unmet) Error() string {
 	text := strings.Join(u.problems, " ")
-	if len(u.repairs) > 0 {
-		text += " Have the owner run: " + strings.Join(u.repairs, " ")
+	if u.hasSQL {
+		text += " 'spex ingest MAPPING --dry-run' prints the SQL that repairs this."
 	}
 	return text + " The changes wait in the slot."
 }
@@ -46,7 +50,7 @@ func (f *findings) checkNeeds(needs []source.Need, tables []*table) {
 		for _, t := range having {
 			t.meets = append(t.meets, n)
 			if a, _ := t.attribute(n.Column); n.Value != "" && len(a.Labels) > 0 && !slices.Contains(a.Labels, n.Value) {
-				f.add("", "%s compares the column %s of %s with %q, and its enum has only %s. Correct the mapping, and start again.",
+				f.add("%s compares the column %s of %s with %q, and its enum has only %s. Correct the mapping, and start again.",
 					n.Place, n.Column, t, n.Value, wording.List(a.Labels, "and"))
 			}
 			if t.Kind == "p" && n.Old && !n.Optional && !slices.Contains(t.Primary, n.Column) {
@@ -107,7 +111,7 @@ func (f *findings) lackColumn(n source.Need, tables []*table) []*table {
 	if n.Optional {
 		f.warn("%s does without the column %s, %s", n.Place, n.Column, why)
 	} else {
-		f.add("", "%s reads the column %s, %s. %s", n.Place, n.Column, why, remedy)
+		f.add("%s reads the column %s, %s. %s", n.Place, n.Column, why, remedy)
 	}
 	return nil
 }

@@ -172,11 +172,12 @@ func TestALostReplicaIdentityIsWaitedFor(t *testing.T) {
 			f.settle()
 			f.sql("insert into t values (1, 'a'); update t set state = 'b'")
 			f.sql(c.loss + "insert into t values (11, 'a'), (12, 'a'); update t set state = 'b' where id = 11; delete from t where id = 12")
-			_, statement, _ := strings.Cut(f.awaitWaiting(r, "m.yaml:1 needs the old value of state"), "Have the owner run: ")
+			f.wantText(f.awaitWaiting(r, "m.yaml:1 needs the old value of state"), "--dry-run")
 			if _, has := f.histories()["11"]; has {
 				t.Error("a change without the old row was handed over")
 			}
-			f.sql(statement[:strings.LastIndexByte(statement, ';')])
+			f.readOnly = true
+			f.mustRun(f.refusal().SQL)
 			f.sql("update t set state = 'c'")
 			f.wantStates("map[1:a b c 11:a b c]")
 			f.wantIncomplete("ud")

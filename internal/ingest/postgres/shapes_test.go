@@ -148,21 +148,43 @@ func TestThePrintedSQLBreaksNoWrite(t *testing.T) {
 		if err == nil {
 			return "ready"
 		}
-		_, statements, _ := strings.Cut(message, "changes nothing there)\n")
-		for statement := range strings.Lines(statements) {
-			if err := exec(statement); err != nil {
-				t.Errorf("%s\n%s\n%s gives %v", d.sql(), message, statement, err)
-				return "wrong"
+		refusal, _ := errors.AsType[*NotReady](err)
+		facts := func() string {
+			row, err := queryRow[struct{ Facts string }](ctx, catalog, catalogSQL)
+			must(t, err)
+			return row.Facts
+		}
+		run := func(sql string) bool {
+			// This transaction stays open for longer than the SQL allows.
+			if err := exec(sql + "\n;set local idle_in_transaction_session_timeout = 0"); err != nil {
+				t.Errorf("%s\n%s\n%s gives %v", d.sql(), message, sql, err)
+				return false
 			}
 			for i, err := range try(d.writes()) {
 				if err != nil && before[i] == nil {
-					t.Errorf("%s\n%s\nafter %s\n%s gives %v", d.sql(), message, statement, d.writes()[i], err)
+					t.Errorf("%s\n%s\nafter %s\n%s gives %v", d.sql(), message, sql, d.writes()[i], err)
 				}
 			}
+			return true
+		}
+		if refusal.SQL != "" {
+			unprepared := facts()
+			if !run(refusal.SQL) {
+				return "wrong"
+			}
+			before = try(d.writes()) // the undo must not bring failures back
+			must(t, exec("savepoint prepared"))
+			if !run(undoIn(refusal.SQL)) {
+				return "wrong"
+			}
+			if undone := facts(); undone != unprepared && !strings.Contains(refusal.SQL, "is not undone") {
+				t.Errorf("%s\n%s\nis undone to\n%s\nand not to\n%s", d.sql(), message, undone, unprepared)
+			}
+			must(t, exec("rollback to prepared"))
 		}
 		found, err := s.check(ctx, catalog, true)
 		if err != nil {
-			if strings.Contains(err.Error(), "changes nothing there") {
+			if strings.Contains(err.Error(), "DO $spex$") {
 				t.Errorf("%s\n%s\nis followed by more statements:\n%v", d.sql(), message, err)
 			}
 			return "left to a person"

@@ -159,7 +159,7 @@ type Dropped struct {
 	Bytes int64
 	// Standbys has the hosts on which a slot was left, and Silent those of the connection string that could not be asked.
 	Standbys, Silent []string
-	// SQL drops the publication, which is its owner's.
+	// SQL undoes what has prepared the database. It has comments, and is empty if nothing is left.
 	SQL string
 }
 
@@ -175,7 +175,7 @@ func DropSlot(ctx context.Context, c Config, name string, getenv func(string) st
 		return Dropped{}, err
 	}
 	defer hangUp(conn)
-	d, done := &db{conn: conn}, Dropped{SQL: "DROP PUBLICATION IF EXISTS " + identifier(s.Publication) + ";"}
+	d, done := &db{conn: conn}, Dropped{}
 	// The server may need a moment to notice that a copy has ended.
 	for began := time.Now(); ; {
 		got, err := s.lock(ctx, d)
@@ -203,5 +203,11 @@ func DropSlot(ctx context.Context, c Config, name string, getenv func(string) st
 		done.Standbys = append(done.Standbys, host)
 		return dropSlot(ctx, standby, sl.Name)
 	})
-	return done, err
+	if err != nil {
+		return done, err
+	}
+	if done.SQL, err = s.leftBehind(ctx, d); err != nil {
+		return done, fmt.Errorf("the mapping has no slot now, but the SQL that undoes the rest is unknown: %w", err)
+	}
+	return done, nil
 }

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -40,8 +39,10 @@ type reader struct {
 	Config
 	source.Options
 	tuning
-	url   *pgconn.Config
-	lines lines
+	url *pgconn.Config
+	// tlsSettings has the parameters of the connection string that a printed one keeps.
+	tlsSettings []string
+	lines       lines
 	// warned has the warnings of the checks that are in the log, and unread is that of the last setup.
 	warned sync.Map
 	unread atomic.Value
@@ -79,7 +80,7 @@ func newReader(c Config, name string, getenv func(string) string) (*reader, erro
 	if err != nil {
 		return nil, err
 	}
-	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, tend: 5 * time.Second,
+	return &reader{Config: c, url: url, tlsSettings: tlsSettingsOf(getenv(c.URLEnv)), tuning: tuning{poll: time.Second, recheck: time.Minute, tend: 5 * time.Second,
 		save: time.Second, silence: answerTime, pages: 64, warnAt: 1 << 30}}, nil
 }
 
@@ -194,8 +195,7 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 
 func (s *reader) warnAtStart(found *setup) {
 	if found.KeepSize < 0 && !s.ReadOnly {
-		fix := cmp.Or(found.howToSet("max_slot_wal_keep_size", "10240"), "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();")
-		s.Log.Warn("while Spex or this program is down, the replication slot keeps WAL without a limit, and may fill the database's disk",
-			slog.String("slot", s.Slot), slog.String("fix", fix))
+		s.Log.Warn("while Spex or this program is down, the replication slot keeps WAL without a limit, and may fill the database's disk; a limit applies to every slot of the server",
+			slog.String("slot", s.Slot), slog.String("fix", found.howToLimitSlots()))
 	}
 }

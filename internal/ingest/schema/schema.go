@@ -82,6 +82,8 @@ type Sample struct {
 // Sampling limits the existing rows that a source reads to those of some picks.
 type Sampling struct {
 	Picks []Pick
+	// Consulted has all tables that were sampled to choose the picks, such as histories. A role that repeats this must read them too.
+	Consulted []*Table
 	// Taken is called before the rows are put, and Read after that. Both are called again after an outage.
 	Taken func(Sample)
 	Read  func()

@@ -45,9 +45,12 @@ needs no server of Spex.
 
 It finds the status column, the child tables with their amounts, times and statuses, and
 a history table. If the database is not ready for replication, it writes DIR/prepare.sql
-and fails. Otherwise it reads a sample of the rows, and watches their changes for the time
-of --for, or until you press Ctrl-C. Let the application work meanwhile: a change that is
-neither seen nor in a history table will count as a deviation.
+and fails. That SQL says what it costs and how to undo it. If your role lacks a right, the
+SQL makes a role for Spex.
+
+Otherwise it reads a sample of the rows, and watches their changes for the time of --for,
+or until you press Ctrl-C. Let the application work meanwhile: a change that is neither
+seen nor in a history table will count as a deviation.
 
 It writes DIR/mapping.yaml and DIR/specs/*.yaml, and ends with what it found, the rows that
 break a proposed rule, how sure it is, and the next two commands.
@@ -217,7 +220,7 @@ func (r *result) watch(ctx context.Context, a *cli.App, watch time.Duration) (*a
 	defer end.Stop()
 	var began time.Time
 	var once sync.Once
-	o.Look, o.Sampling = w.Look, &schema.Sampling{Picks: r.plan.MappedPicks(), Taken: w.Taken, Read: func() {
+	o.Look, o.Sampling = w.Look, &schema.Sampling{Picks: r.plan.MappedPicks(), Consulted: r.plan.Sampled(), Taken: w.Taken, Read: func() {
 		once.Do(func() {
 			slow.Stop()
 			began = a.Now()
@@ -251,25 +254,20 @@ func notReady(dir *attach.Dir, plan *guess.Plan, e *postgres.NotReady) error {
 	if e.NeedsPerson {
 		say("SQL cannot solve all of this for you. --without TABLE leaves a child out, and --amount TABLE=none does without its old rows.")
 	}
-	if len(e.Statements) == 0 {
-		return errors.Join(lines...)
-	}
-	if err := dir.Write(dir.Prepare(), attach.PrepareSQL(problems, e)); err != nil {
-		return err
-	}
-	say("%s has the SQL. It changes no row:", dir.Prepare())
-	for _, effect := range [][2]string{
-		{"ALTER SYSTEM ", "ALTER SYSTEM changes a setting, which needs a restart of PostgreSQL"},
-		{" REPLICA IDENTITY FULL", "REPLICA IDENTITY FULL locks a table for a moment, and from then on each update also logs the old row"},
-		{" PUBLICATION ", "a publication lets roles with the right to replicate read the changes of its tables"},
-		{"GRANT ", "GRANT gives the role a right that it lacks"}, {"ALTER ROLE ", "ALTER ROLE gives the role a right on the whole server"},
-	} {
-		if slices.ContainsFunc(e.Statements, func(sql string) bool { return strings.Contains(sql, effect[0]) }) {
-			say("  - %s", effect[1])
+	if e.SQL != "" {
+		if err := dir.Write(dir.Prepare(), attach.PrepareSQL(problems, e.SQL)); err != nil {
+			return err
 		}
 	}
-	say("have %s run it, and then repeat this command", e.Who)
-	say(`  psql "$DATABASE_URL" -f %s`, shellWord(dir.Prepare()))
+	if len(e.Costs) > 0 {
+		say("REPLICA IDENTITY FULL logs the whole old row. By the statistics, it costs:")
+	}
+	for _, cost := range e.Costs {
+		say("  - %s", cost)
+	}
+	for _, line := range e.Steps(shellWord(dir.Prepare())) {
+		say("%s", line)
+	}
 	return errors.Join(lines...)
 }
 

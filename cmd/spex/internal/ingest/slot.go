@@ -3,6 +3,7 @@ package ingest
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +21,8 @@ type droppedSlotsJSON struct {
 	Standbys []string `json:"standbys"`
 	// NotAsked has the hosts of the connection string that did not answer, and may still have a slot.
 	NotAsked []string `json:"not_asked"`
+	// UndoSQL undoes the SQL that prepared the database. It is empty if nothing is left of that.
+	UndoSQL string `json:"undo_sql"`
 }
 
 func newDropSlotCommand(a *cli.App) *cobra.Command {
@@ -32,7 +35,9 @@ keeps the slot too, so it is dropped on every host of the connection string.
 
 The changes that have not been read stay unchecked: a later 'spex ingest' reports a gap,
 and reads all rows again. The command needs no Spex, and fails while the mapping runs.
-If the mapping is not to run again, also run 'spex ingest release'.`,
+If the mapping is not to run again, also run 'spex ingest release', and the SQL that this
+command prints. It drops the publication and the role of Spex, and gives each table the
+replica identity that it had before FULL.`,
 		Example: "  spex ingest drop-slot jobs.yaml",
 		Args:    cli.ExactArgs("MAPPING"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,7 +52,7 @@ If the mapping is not to run again, also run 'spex ingest release'.`,
 			if err != nil {
 				return err
 			}
-			all := droppedSlotsJSON{append([]string{}, dropped.Slots...), dropped.Bytes, append([]string{}, dropped.Standbys...), append([]string{}, dropped.Silent...)}
+			all := droppedSlotsJSON{append([]string{}, dropped.Slots...), dropped.Bytes, append([]string{}, dropped.Standbys...), append([]string{}, dropped.Silent...), dropped.SQL}
 			return a.Emit(all, func(w io.Writer, _ cli.Painter) {
 				for _, name := range dropped.Slots {
 					cli.Printf(w, "dropped slot %s, which kept %d MB of WAL\n", name, dropped.Bytes>>20)
@@ -61,7 +66,12 @@ If the mapping is not to run again, also run 'spex ingest release'.`,
 				if len(dropped.Slots)+len(dropped.Standbys) == 0 {
 					cli.Printf(w, "mapping %s has no slot\n", m.Name)
 				}
-				cli.Printf(w, "If nothing else reads the publication, its owner can run: %s\n", dropped.SQL)
+				if dropped.SQL == "" {
+					return
+				}
+				for line := range strings.SplitSeq("\n"+dropped.SQL, "\n") {
+					cli.Printf(w, "%s\n", line)
+				}
 			})
 		},
 	}
