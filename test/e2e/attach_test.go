@@ -188,7 +188,7 @@ alter table "order" enable row level security; create policy few on "order" usin
 		t.Fatal(refusal)
 	}
 	run(strings.Replace(printed[1], "ADMIN", "postgres", 1), "DO")
-	run(`psql "$DATABASE_URL" -c 'select count(*) from "order"'`, " 3\n")
+	run("psql '"+application+`' -c 'select count(*) from "order"'`, " 3\n")
 	d.sql("alter role %s password 'secret'", printed[2])
 	url = strings.Replace(printed[3], "PASSWORD", "secret", 1)
 

@@ -237,7 +237,11 @@ func (p *preparation) columnList(t *table) (columns []string) {
 
 func (p *preparation) aboutUndo() (lines []string) {
 	if sql := p.undo(p.after, p.found.Database); sql != nil {
-		lines = append([]string{"To undo everything, stop spex ingest, run 'spex ingest drop-slot', and then this:"}, sql...)
+		heading := "To undo this, stop spex ingest, and run:"
+		if p.after.endsMapping() {
+			heading = "To undo everything, stop spex ingest, run 'spex ingest drop-slot', and then this:"
+		}
+		lines = append([]string{heading}, sql...)
 	}
 	if urgent := p.urgent(); len(urgent.full) > 0 || urgent.stored {
 		lines = append(lines, "What ends the failing writes is not undone, since they would fail again.")

@@ -57,6 +57,9 @@ func (f *footprint) has(p part) bool {
 	return slices.ContainsFunc(f.identities, func(former formerIdentity) bool { return former.Schema == p.Schema && former.Table == p.Name })
 }
 
+// endsMapping reports whether the undo drops something without which nobody can read the slot.
+func (f *footprint) endsMapping() bool { return f.ownsPublication || f.role.Exists }
+
 // note returns the comment of the publication.
 func (f *footprint) note() string {
 	list, _ := json.Marshal(append([]formerIdentity{}, f.identities...)) // texts have no error
@@ -116,8 +119,8 @@ func (c Config) undo(f *footprint, database string) []string {
 		changes.add("DROP ROLE %s;", printedName(f.role.Name))
 	}
 	restoreIdentities(&changes, f.identities)
-	if len(changes.statements) == 0 {
-		return nil
+	if !f.endsMapping() {
+		return changes.lines()
 	}
 	whole := script{identities: changes.identities}
 	slots := fmt.Sprintf("SELECT FROM pg_replication_slots WHERE slot_name = %s OR starts_with(slot_name, %s)", literal(c.Slot), literal(c.prefix()))
