@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/deviations"
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -21,7 +21,7 @@ func (n *Node) deviationService() deviations.Service {
 	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (got deviations.Answers) {
 		ctx, cancel := answerContext(ctx)
 		defer cancel()
-		var refreshing sync.WaitGroup
+		var refreshing panics.Group
 		if !stale(req.GetConsistency()) {
 			refreshing.Go(func() {
 				short, cancel := context.WithTimeout(ctx, decisionPatience)

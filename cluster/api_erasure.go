@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -63,7 +63,7 @@ func (n *Node) mayErase(ctx context.Context, namespace string) error {
 func (n *Node) findByID(ctx context.Context, req *spexv1.EraseInstancesRequest) (*spexv1.EraseInstancesResponse, []*statev1.ErasedInstance, error) {
 	ids := slices.Compact(slices.Sorted(slices.Values(req.GetIds())))
 	errs := make([]error, len(ids))
-	var work sync.WaitGroup
+	var work panics.Group
 	for i, id := range ids {
 		work.Go(func() {
 			_, errs[i] = n.GetInstance(ctx, &spexv1.GetInstanceRequest{Namespace: req.GetNamespace(), Id: id, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE})
@@ -122,7 +122,7 @@ func (n *Node) GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*
 	}
 	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
-	var work sync.WaitGroup
+	var work panics.Group
 	for _, node := range n.catalog.machine.Nodes() {
 		st := &spexv1.NodeErasure{NodeId: node.GetId(), NodeName: node.GetName()}
 		resp.Nodes = append(resp.Nodes, st)

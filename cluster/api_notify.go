@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"context"
-	"sync"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -29,7 +29,7 @@ func (n *Node) SendTestNotification(ctx context.Context, req *spexv1.SendTestNot
 		nodes = []*statev1.Node{node}
 	}
 	resp := &spexv1.SendTestNotificationResponse{Tests: make([]*spexv1.NotificationTest, len(nodes))}
-	var work sync.WaitGroup
+	var work panics.Group
 	for i, node := range nodes {
 		work.Go(func() { resp.Tests[i] = n.testFrom(ctx, node) })
 	}

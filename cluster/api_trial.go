@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
@@ -73,12 +72,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 // trialJudge returns the judge of one trial. It leaves out the pending deviations, which change no verdict.
 func trialJudge(cluster fsm.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
 	cache := model.NewCache[int, int](model.CacheLimits{})
-	return func(s *fsm.Shard, c fsm.Case) (_ *typesv1.Judgement, err error) {
-		defer func() {
-			if p := recover(); p != nil {
-				err = fmt.Errorf("judging %s caused a panic: %v", c.Transition, p)
-			}
-		}()
+	return func(s *fsm.Shard, c fsm.Case) (*typesv1.Judgement, error) {
 		j, err := cache.Judge(0, 0, c.Transition, func() (model.Versions, error) {
 			return api.Evidence(s, fsm.Case{Spec: c.Spec, ModelVersion: c.ModelVersion})
 		})

@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -141,8 +141,8 @@ const (
 func (c *catalog) stage(ctx context.Context, chunks []*statev1.StageChunk) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	next := make(chan *statev1.StageChunk)
-	var work sync.WaitGroup
+	next := make(chan *statev1.StageChunk, len(chunks)) // with room for all, since a worker may panic
+	var work panics.Group
 	for range min(chunksInFlight, len(chunks)) {
 		work.Go(func() {
 			for chunk := range next {

@@ -2,10 +2,10 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -21,7 +21,7 @@ const spreadPatience = time.Second
 func (n *Node) awaitSpread(ctx context.Context, index uint64) {
 	ctx, cancel := context.WithTimeout(ctx, min(spreadPatience, callctx.Share(ctx, 1, 2, spreadPatience)))
 	defer cancel()
-	var work sync.WaitGroup
+	var work panics.Group
 	for _, m := range n.cfg.Members() {
 		if m.Status != gossip.StatusAlive || m.ID == n.cfg.Self.GetId() {
 			continue

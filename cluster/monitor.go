@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -36,7 +37,7 @@ func (n *Node) LeadersApplied(ctx context.Context) map[uint32]uint64 {
 			led[leader] = append(led[leader], g.ID())
 		}
 	}
-	var calls sync.WaitGroup
+	var calls panics.Group
 	var mu sync.Mutex // guards applied
 	applied := map[uint32]uint64{}
 	for leader, groups := range led {

@@ -77,7 +77,7 @@ const viewPatience = 250 * time.Millisecond
 // same. It reads whole states from disk, and ends with ctx, since a view keeps the disk from freeing space.
 func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 	views := make([]fsm.Snapshot, len(groups))
-	var taken sync.WaitGroup
+	var taken sync.WaitGroup // no panics.Group: after a panic, a machine that was taking a view may be half changed
 	for i, st := range groups {
 		if g, ok := n.host.Get(st.Group); ok {
 			taken.Go(func() { views[i] = g.CommonView(viewPatience) })

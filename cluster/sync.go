@@ -3,11 +3,13 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/models"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -134,7 +136,10 @@ func (r *replica) installSpec(ctx context.Context, key fsm.SpecKey) error {
 	if first {
 		r.node.cfg.background.do(func() {
 			defer r.tasks.Done()
-			i.err = r.installSpecNow(r.ctx, key)
+			if p := panics.Catch(func() { i.err = r.installSpecNow(r.ctx, key) }); p != nil {
+				p.Log(r.node.log, "method", "installing a specification", "spec", key.Name, "shard", r.id)
+				i.err = fmt.Errorf("the installation of the specification %q on shard %d panicked; the log of its leader has the details", key.Name, r.id)
+			}
 			r.mu.Lock()
 			delete(r.installs, key)
 			r.mu.Unlock()

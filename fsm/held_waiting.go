@@ -7,11 +7,11 @@ import "time"
 func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
 	keys, more := s.waitingKeys(namespace, after, through, before, limit)
 	for _, key := range keys { // each may be a read of the store, so Apply gets its turns between them
-		s.mu.RLock()
-		if r := s.records.peek(key); r != nil && r.live != nil {
-			list = append(list, s.candidate(r))
-		}
-		s.mu.RUnlock()
+		s.reading(func() {
+			if r := s.records.peek(key); r != nil && r.live != nil {
+				list = append(list, s.candidate(r))
+			}
+		})
 	}
 	if more {
 		cut = keys[len(keys)-1].ID

@@ -68,6 +68,7 @@ func (s *Server) newAPI() *grpc.Server {
 	}
 	if s.cfg.Tracing != nil {
 		spans, call := s.cfg.Tracing.Calls()
+		spans = guardedSpans{spans, s.log}
 		s.inProcess.Stats = spans
 		opts.ServerOptions, opts.Interceptors = append(opts.ServerOptions, grpc.StatsHandler(spans)), append(opts.Interceptors, call)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -42,7 +43,7 @@ func (s *Server) listenForMonitors() error {
 	}
 	s.monitor = &monitor{listener: l, registry: prometheus.NewRegistry()}
 	s.monitor.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		metrics.NewCollector(metrics.Node{
+		guardedCollector{log: s.log, Collector: metrics.NewCollector(metrics.Node{
 			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Lists: s.lists, Certificates: s.certificateEnds, Syncs: s.syncs,
 			LeadersApplied: s.leadersApplied,
 			LastBackup:     func() time.Time { return s.Node().LastBackup() },
@@ -51,7 +52,7 @@ func (s *Server) listenForMonitors() error {
 			RestorePending: func() bool { return s.Node().CheckLoaded() != nil },
 			Storage:        func() diskstate.NodeStats { return s.Node().StorageStats() },
 			Holders:        func() []auth.Holder { return s.Node().Holders() },
-		}))
+		})})
 	if s.cfg.Metrics == nil {
 		s.cfg.Metrics = s.monitor.registry
 	}
@@ -105,7 +106,7 @@ func (s *Server) lists() map[string]*spexv1.ListDeviationsResponse {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	var mu sync.Mutex
-	var reading sync.WaitGroup
+	var reading panics.Group
 	all, n := map[string]*spexv1.ListDeviationsResponse{}, s.Node()
 	for _, namespace := range n.Decisions().Catalog.Namespaces() {
 		reading.Go(func() {
@@ -131,9 +132,9 @@ func (s *Server) serveMonitors() {
 	}
 	const headers = 5 * time.Second
 	m.server = &http.Server{
-		Handler: metrics.NewHandler(metrics.HandlerOptions{
+		Handler: guardedMonitor(metrics.NewHandler(metrics.HandlerOptions{
 			Gatherer: m.registry, Ready: s.lifecycle.NotReady, Profiles: s.cfg.Profiles, Logger: s.log,
-		}),
+		}), s.log),
 		ReadHeaderTimeout: headers,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // only mistakes of peers
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/panics"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -29,9 +30,12 @@ const stall = 15 * time.Minute
 // stalls, also if send has not returned.
 func Write(machine interface{ Snapshot() fsm.Snapshot }, send func([]byte) error) error {
 	ready, gone, written := make(chan []byte), make(chan struct{}), make(chan error, 1)
-	go func() {
+	var writing panics.Group
+	defer writing.Wait()
+	defer close(gone)
+	writing.Go(func() {
 		defer close(ready)
-		written <- write(machine.Snapshot(), func(part []byte) error {
+		written <- write(takeSnapshot(machine), func(part []byte) error {
 			select {
 			case ready <- part:
 				return nil
@@ -41,18 +45,23 @@ func Write(machine interface{ Snapshot() fsm.Snapshot }, send func([]byte) error
 				return fmt.Errorf("the caller has taken nothing for %s", stall)
 			}
 		})
-	}()
+	})
 	for part := range ready {
 		if err := send(part); err != nil {
-			close(gone)
-			<-written
 			return err
 		}
 	}
+	writing.Wait()
 	if err := <-written; err != nil { // another replica, or another attempt, may do better
 		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the state was not sent whole: %v", err)
 	}
 	return nil
+}
+
+// takeSnapshot ends the process after a panic: a machine changes its own state for a snapshot, and may be left half changed.
+func takeSnapshot(machine interface{ Snapshot() fsm.Snapshot }) fsm.Snapshot {
+	defer panics.Recover(func(p *panics.Panic) { panics.EndProcess(p) })
+	return machine.Snapshot()
 }
 
 func write(snap fsm.Snapshot, send func([]byte) error) error {

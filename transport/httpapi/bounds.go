@@ -80,9 +80,17 @@ func (b *boundedBody) why() error {
 type deadlineWriter struct {
 	http.ResponseWriter
 	timeout time.Duration
+	// begun is set once the status of the response is decided.
+	begun bool
+}
+
+func (w *deadlineWriter) WriteHeader(status int) {
+	w.begun = true
+	w.ResponseWriter.WriteHeader(status)
 }
 
 func (w *deadlineWriter) Write(p []byte) (int, error) {
+	w.begun = true
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(w.timeout))
 	return w.ResponseWriter.Write(p)
 }
@@ -90,6 +98,7 @@ func (w *deadlineWriter) Write(p []byte) (int, error) {
 // FlushError lets an http.ResponseController flush the answer. It sets a deadline too, since a
 // flush also waits for the peer.
 func (w *deadlineWriter) FlushError() error {
+	w.begun = true
 	control := http.NewResponseController(w.ResponseWriter)
 	_ = control.SetWriteDeadline(time.Now().Add(w.timeout))
 	return control.Flush()

@@ -21,6 +21,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/text/termtext"
 	gateway "github.com/spexio/spex/proto/gateway/spex/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -71,7 +72,7 @@ type Config struct {
 	// Complete converts an error into a gRPC status with an ErrorDetail. Default: the error is not
 	// changed.
 	Complete func(error) error
-	// Logger receives the messages of net/http. Default: nothing is logged.
+	// Logger receives panics, and the messages of net/http. Default: nothing is logged.
 	Logger *slog.Logger
 	// Pages are for people with a browser; nil means none.
 	Pages Pages
@@ -225,6 +226,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // the next request finds another node
 	}
 	dw := &deadlineWriter{ResponseWriter: w, timeout: a.cfg.WriteTimeout}
+	defer panics.Recover(func(p *panics.Panic) { a.failAfterPanic(dw, r, p) })
 	switch r.URL.Path {
 	case "/healthz", "/readyz", "/openapi.json", "/openapi3.json":
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -31,6 +32,8 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	if err := control.EnableFullDuplex(); err != nil {
 		return fmt.Errorf("this connection cannot read steps and write results at the same time: %w", err)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	stream, err := a.instances.TransitionStream(ctx)
 	if err != nil {
 		return err
@@ -39,10 +42,20 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		// The order matters: CloseSend ends the results, and then the handler reads from sent.
-		sent <- sendSteps(stream, r.Body)
+		var err error
+		if p := panics.Catch(func() { err = sendSteps(stream, r.Body) }); p != nil {
+			err = a.panicked(r, p)
+		}
+		sent <- err
 		_ = stream.CloseSend()
 	})
 	defer reader.Wait()
+	// After a panic of this handler, the goroutine that reads the body would wait for the client.
+	defer panics.Recover(func(p *panics.Panic) {
+		_ = control.SetReadDeadline(time.Now())
+		cancel()
+		panic(p)
+	})
 	// The results end when the steps end, or when the node stops.
 	wrote, end := forwardResults(w, control, stream)
 	var unread error
@@ -75,13 +88,7 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 
 // sendSteps sends one step for each line, until the body ends. A line that cannot be read ends the
 // stream, but the steps on earlier lines are answered.
-func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.TransitionResult], body io.Reader) (err error) {
-	// This runs on its own goroutine, where the handler's recover does not reach.
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("panic while the steps were read: %v", r)
-		}
-	}()
+func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.TransitionResult], body io.Reader) error {
 	lines := bufio.NewScanner(body)
 	lines.Buffer(make([]byte, 0, 4<<10), MaxLine)
 	for n := 1; lines.Scan(); n++ {

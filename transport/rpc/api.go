@@ -248,7 +248,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		// With windows that adapt, gRPC answers most messages with a ping.
 		grpc.StaticStreamWindowSize(apiStreamWindow), grpc.StaticConnWindowSize(apiConnWindow),
 		grpc.WaitForHandlers(true),
-		grpc.ForceServerCodecV2(frames.Codec),
+		grpc.ForceServerCodecV2(guardedCodec{frames.Codec, s.panicked}),
 	}, opts.ServerOptions...)...)
 	server.RegisterService(protocol.StrictInstanceService(), s)
 	spexv1.RegisterSpecificationServiceServer(server, s)

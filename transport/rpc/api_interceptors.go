@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"runtime/debug"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,15 +23,14 @@ var healthPrefix = "/" + healthpb.Health_ServiceDesc.ServiceName + "/"
 // interceptUnary surrounds every unary call: it sets the deadline, identifies the caller, recovers
 // panics, converts errors and counts the call.
 func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+	// This first recovery is for the interceptor's own work. The second one lets the call be counted as failed.
+	defer panics.Recover(func(p *panics.Panic) { resp, err = nil, s.panicked(info.FullMethod, p) })
 	start, nameless, arrived := s.opts.Now(), lacksRequestID(req), ctx
 	ctx, cancel := s.withDeadline(ctx, info.FullMethod)
 	defer cancel()
 	ctx, ended := s.slow.watch(ctx, s.opts.Now, info.FullMethod, start)
 	defer func() { ended(ctx) }()
 	defer func() {
-		if r := recover(); r != nil {
-			resp, err = nil, s.recovered(info.FullMethod, r)
-		}
 		if nameless {
 			err = withoutRequestID(err)
 		}
@@ -39,6 +38,7 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 			resp = nil
 		}
 	}()
+	defer panics.Recover(func(p *panics.Panic) { resp, err = nil, s.panicked(info.FullMethod, p) })
 	ctx, caller, err := s.admit(ctx, info.FullMethod)
 	if err != nil {
 		return nil, err
@@ -59,6 +59,7 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 
 // interceptStream does for streams what interceptUnary does for unary calls.
 func (s *apiServer) interceptStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	defer panics.Recover(func(p *panics.Panic) { err = s.panicked(info.FullMethod, p) })
 	start := s.opts.Now()
 	ctx, cancel := context.WithCancel(ss.Context())
 	defer cancel()
@@ -68,6 +69,7 @@ func (s *apiServer) interceptStream(srv any, ss grpc.ServerStream, info *grpc.St
 		}
 		err = fitHeaders(ss.Context(), s.finishCall(info.FullMethod, start, err))
 	}()
+	defer panics.Recover(func(p *panics.Panic) { err = s.panicked(info.FullMethod, p) })
 	ctx, caller, err := s.admit(ctx, info.FullMethod)
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func (s *apiServer) interceptStream(srv any, ss grpc.ServerStream, info *grpc.St
 			}
 		})
 	}
-	return s.guarded(info.FullMethod, func() error { return handler(srv, &contextStream{ss, ctx}) })
+	return handler(srv, &contextStream{ss, ctx})
 }
 
 // endless reports whether the streams of a method last until their clients end them. Health watches and reflection do.
@@ -198,27 +200,6 @@ func (s *apiServer) admit(ctx context.Context, method string) (context.Context, 
 		ctx = s.opts.Trace(ctx)
 	}
 	return authenticate(ctx, s.opts.Authenticator, method)
-}
-
-// guarded runs f and turns its panic into an error.
-func (s *apiServer) guarded(method string, f func() error) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = s.recovered(method, r)
-		}
-	}()
-	return f()
-}
-
-// recovered returns the error for a panic r. The deferred function that recovered r calls it. The
-// handler may have applied the request before it panicked, so NotApplied stays unset.
-func (s *apiServer) recovered(method string, r any) error {
-	s.metrics.panics.Inc()
-	s.opts.Logger.Error("panic in a handler of the API", "method", method, "panic", r, "stack", string(debug.Stack()))
-	return &fsm.Error{
-		Reason:  typesv1.Reason_REASON_INTERNAL,
-		Message: "internal error: the handler panicked; the log of the node has the details",
-	}
 }
 
 // finishCall converts err into the status that is sent, and counts the call. It logs only errors

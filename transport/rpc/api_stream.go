@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/workers"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -33,11 +34,12 @@ func (s *apiServer) TransitionStream(stream grpc.BidiStreamingServer[spexv1.Tran
 	// When the server ends the stream, the receiver is still blocked in Recv. Only the return of
 	// this handler unblocks it: see Lifecycle.Wait.
 	s.opts.Lifecycle.helpers.Go(t.receive)
-	err := t.run()
-	cancel()
-	t.calls.Close()
-	s.metrics.inFlight.Sub(float64(t.held))
-	return err
+	defer func() {
+		cancel()
+		t.calls.Close()
+		s.metrics.inFlight.Sub(float64(t.held))
+	}()
+	return t.run()
 }
 
 // stepStream is one TransitionStream.
@@ -81,6 +83,9 @@ type stepCall struct {
 // receive reads steps until the client closes its side or the stream ends.
 func (t *stepStream) receive() {
 	defer close(t.arrived)
+	defer panics.Recover(func(p *panics.Panic) {
+		t.recvErr = t.api.panicked(spexv1.InstanceService_TransitionStream_FullMethodName, p)
+	})
 	for {
 		select {
 		case t.window <- struct{}{}:
@@ -199,7 +204,10 @@ func (t *stepStream) dispatch() {
 func (t *stepStream) call(c *stepCall) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.api.opts.DefaultTimeout)
 	defer cancel()
-	t.api.takeSteps(ctx, spexv1.InstanceService_TransitionStream_FullMethodName, c.steps, nil)
+	const method = spexv1.InstanceService_TransitionStream_FullMethodName
+	if p := panics.Catch(func() { t.api.takeSteps(ctx, method, c.steps, nil) }); p != nil {
+		batch.Fail(c.steps, detailFor(t.api.panicked(method, p)))
+	}
 	t.finished <- c
 }
 

@@ -95,18 +95,19 @@ func validTraceParent(v string) bool {
 	return strings.Trim(v[3:35], "0") != "" && strings.Trim(v[36:52], "0") != ""
 }
 
-// authenticate identifies the caller with a, and returns ctx with the caller and its trace.
+// authenticate identifies the caller with a, and returns ctx with the caller and its trace. It returns a context
+// also with an error, since a refused call is logged with its trace.
 func authenticate(ctx context.Context, a Authenticator, fullMethod string) (context.Context, *guard.Caller, error) {
 	ctx = IncomingTrace(ctx)
 	c, err := a.Identify(ctx, fullMethod)
 	if err != nil {
 		if _, ok := status.FromError(err); ok || api.ErrorOf(err) != nil {
-			return nil, nil, err
+			return ctx, nil, err
 		}
-		return nil, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
+		return ctx, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
 	}
 	if c.Name == "" || len(c.Name) > MaxPrincipalBytes || !utf8.ValidString(c.Name) {
-		return nil, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED,
+		return ctx, nil, fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED,
 			"the name of the caller has %d bytes; it must have 1 to %d bytes of UTF-8", len(c.Name), MaxPrincipalBytes)
 	}
 	ctx = guard.WithCaller(callctx.WithAddress(callctx.WithPrincipal(ctx, c.Name), c.Address), c)

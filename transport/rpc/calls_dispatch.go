@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"
@@ -53,19 +54,20 @@ func decodeCall(data []byte, req proto.Message) error {
 // takeSteps answers calls of single steps.
 func (t *callStream) takeSteps(steps []*batch.Step, arrived time.Time) {
 	const method = spexv1.InstanceService_Calls_FullMethodName
+	defer panics.Recover(t.failAfterPanic)
 	ctx, cancel := t.api.withDeadline(t.ctx, method)
 	defer cancel()
 	ctx, ended := t.api.slow.watch(ctx, t.api.opts.Now, spexv1.InstanceService_Transition_FullMethodName, arrived)
 	defer ended(ctx)
-	err := t.api.guarded(method, func() error {
-		if t.api.takeSteps(ctx, method, steps, func(done []*batch.Step) { t.answerSteps(done, arrived) }) {
-			t.stray.Set()
-		}
-		return nil
-	})
-	if err != nil { // nobody knows which of the calls have their answers
-		t.fail()
+	if t.api.takeSteps(ctx, method, steps, func(done []*batch.Step) { t.answerSteps(done, arrived) }) {
+		t.stray.Set()
 	}
+}
+
+// failAfterPanic ends the stream, since nobody knows which of a worker's calls have their answers.
+func (t *callStream) failAfterPanic(p *panics.Panic) {
+	_ = t.api.panicked(spexv1.InstanceService_Calls_FullMethodName, p)
+	t.fail()
 }
 
 // answerSteps sends outcomes, without the fields that the requests had.
@@ -92,6 +94,7 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 // callInTurn has a worker answer a call. While other streams are busy too, the call waits for its turn.
 func (t *callStream) callInTurn(f frames.Frame, arrived time.Time) {
 	call := func() {
+		defer panics.Recover(t.failAfterPanic)
 		if field, answer, err := t.dispatch(f); err != nil {
 			t.refuse(f.Tag, err)
 		} else {

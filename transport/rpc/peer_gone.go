@@ -38,9 +38,9 @@ func (n *PeerNet) Gone(ctx context.Context, nodeID string) bool {
 	n.mu.Unlock()
 	if mine {
 		// Other callers wait for this probe, so it does not end with this caller's context.
+		defer close(p.done) // also after a panic
 		p.gone = n.refusesConnection(nodeID)
 		p.at = n.cfg.Now()
-		close(p.done)
 		return p.gone
 	}
 	select {

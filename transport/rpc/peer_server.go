@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/frames"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // PeerServerOption changes the server that NewPeerServer creates.
@@ -54,7 +52,7 @@ func NewPeerServer(net *PeerNet, handler PeerHandler, opts ...PeerServerOption) 
 	srv := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.MaxRecvMsgSize(MaxPeerMessageBytes), grpc.MaxSendMsgSize(MaxPeerMessageBytes),
 		grpc.MaxConcurrentStreams(MaxPeerStreams),
-		grpc.ForceServerCodecV2(frames.Codec),
+		grpc.ForceServerCodecV2(guardedCodec{frames.Codec, net.panicked}),
 		grpc.StaticStreamWindowSize(peerStreamWindow), grpc.StaticConnWindowSize(peerConnWindow),
 		grpc.ConnectionTimeout(net.timing.Request),
 		grpc.KeepaliveParams(ServerKeepalive()), grpc.KeepaliveEnforcementPolicy(ServerKeepalivePolicy()),
@@ -68,7 +66,7 @@ func NewPeerServer(net *PeerNet, handler PeerHandler, opts ...PeerServerOption) 
 
 // interceptUnary does for every unary call what NewPeerServer promises.
 func (n *PeerNet) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (resp any, err error) {
-	defer n.recovered(info.FullMethod, &err)
+	defer panics.Recover(func(p *panics.Panic) { resp, err = nil, n.panicked(info.FullMethod, p) })
 	if r, ok := req.(peerRequest); ok {
 		if err := n.checkTarget(r.GetTarget(), beforeFormation(req)); err != nil {
 			return nil, StatusFromError(err)
@@ -98,17 +96,8 @@ func (n *PeerNet) named(err error) error {
 // interceptStream recovers panics. Streams check their target and their deadlines themselves, since
 // both depend on their messages.
 func (n *PeerNet) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
-	defer n.recovered(info.FullMethod, &err)
+	defer panics.Recover(func(p *panics.Panic) { err = n.panicked(info.FullMethod, p) })
 	return StatusFromError(next(srv, stream))
-}
-
-// recovered turns a panic into an error. It must be deferred.
-func (n *PeerNet) recovered(method string, err *error) {
-	if r := recover(); r != nil {
-		n.log.Error("a request of a peer caused a panic", "method", method, "panic", r, "stack", string(debug.Stack()))
-		*err = StatusFromError(&fsm.Error{Reason: typesv1.Reason_REASON_INTERNAL,
-			Message: "node " + n.cfg.NodeID + " panicked while it served the request; its log has the details"})
-	}
 }
 
 // beforeFormation reports whether nodes send this request while they form or join a cluster.

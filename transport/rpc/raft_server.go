@@ -119,7 +119,7 @@ func (s *raftServer) InstallSnapshot(stream grpc.ClientStreamingServer[peerv1.In
 		first: make(chan *peerv1.InstallSnapshotRequest, 1),
 	}
 	// The pump ends at the latest with the stream, which ends right after this handler.
-	if !s.net.spawn(pump.run) {
+	if !s.net.spawn(func() { pump.run(s.net) }) {
 		return s.stopping()
 	}
 	var req *peerv1.InstallSnapshotRequest

@@ -186,8 +186,8 @@ type snapshotPump struct {
 }
 
 // run reads until the end of the stream.
-func (p *snapshotPump) run() {
-	if err := p.pump(); err != nil {
+func (p *snapshotPump) run(net *PeerNet) {
+	if err := net.guarded("InstallSnapshot", p.pump); err != nil {
 		p.fail(err)
 		_ = p.pipe.CloseWithError(err) // It never fails.
 		return

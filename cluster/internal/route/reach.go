@@ -97,9 +97,7 @@ func (r *reach) cutOff(ctx context.Context, group uint32) error {
 	}
 	r.mu.Unlock()
 	if mine {
-		p.cut = r.findCutOff(ctx, group)
-		p.at = time.Now()
-		close(p.done)
+		p.run(func() error { return r.findCutOff(ctx, group) })
 	}
 	select {
 	case <-p.done:
@@ -107,6 +105,13 @@ func (r *reach) cutOff(ctx context.Context, group uint32) error {
 	case <-ctx.Done():
 		return nil
 	}
+}
+
+// run ends the probe also after a panic of find: other calls wait for the probe.
+func (p *probe) run(find func() error) {
+	defer close(p.done)
+	p.cut = find()
+	p.at = time.Now()
 }
 
 func (p *probe) ended() bool {

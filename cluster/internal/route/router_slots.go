@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -131,7 +132,7 @@ type PartAnswer struct {
 // answers, which are sorted by shard. request returns a new message each time. OnAll returns nil without a catalog.
 func (r *Router) OnAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []PartAnswer) {
 	var mu sync.Mutex
-	var work sync.WaitGroup
+	var work panics.Group
 	var ask func(parts []Part)
 	ask = func(parts []Part) {
 		for _, p := range parts {

@@ -4,10 +4,10 @@ package survey
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -83,7 +83,7 @@ func (a *Asker) Leader(ctx context.Context, group uint32) (id string, lead *peer
 // member that had not answered by then, and nil for a member that answered but has no
 // replica.
 func (a *Asker) Members(ctx context.Context, group uint32, members []string, enough func(said Replicas) bool) Replicas {
-	var work sync.WaitGroup
+	var work panics.Group
 	defer work.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -93,7 +93,11 @@ func (a *Asker) Members(ctx context.Context, group uint32, members []string, eno
 	}
 	answers := make(chan answer, len(members))
 	for _, m := range members {
-		work.Go(func() { answers <- answer{m, a.Node(ctx, m, &peerv1.StatusRequest{Groups: []uint32{group}})} })
+		work.Go(func() {
+			got := answer{from: m}
+			defer func() { answers <- got }() // also after a panic
+			got.resp = a.Node(ctx, m, &peerv1.StatusRequest{Groups: []uint32{group}})
+		})
 	}
 	said := Replicas{}
 	for range members {
@@ -149,13 +153,9 @@ func (a *Asker) All(ctx context.Context, nodes []*statev1.Node, hash bool) []*pe
 	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx, hash))
 	defer cancel()
 	answers := make([]*peerv1.StatusResponse, len(nodes))
-	var work sync.WaitGroup
+	var work panics.Group
 	for i, node := range nodes {
-		work.Add(1)
-		go func() {
-			defer work.Done()
-			answers[i] = a.Node(ctx, node.GetId(), &peerv1.StatusRequest{StateHash: hash})
-		}()
+		work.Go(func() { answers[i] = a.Node(ctx, node.GetId(), &peerv1.StatusRequest{StateHash: hash}) })
 	}
 	work.Wait()
 	return answers

@@ -4,11 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -40,6 +40,8 @@ type watch struct {
 	req  *spexv1.WatchRequest
 	at   *cursor
 	news chan watchNews
+	// end ends the watch.
+	end context.CancelFunc
 	// failures holds the shards that cannot be read. Only the goroutine that sends uses this
 	// field, those below it, and at.
 	failures map[uint32]error
@@ -71,6 +73,7 @@ func (n *Node) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*s
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(n.Running, cancel)()
 	defer cancel()
+	w.end = cancel
 	if req.GetCursor() == "" && req.GetFrom() != spexv1.WatchRequest_FROM_OLDEST {
 		w.startAtNewest(ctx)
 	}
@@ -104,7 +107,7 @@ func (w *watch) startAtNewest(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, watchBegin)
 	defer cancel()
 	answers := make([]watchNews, len(w.at.at))
-	var all sync.WaitGroup
+	var all panics.Group
 	for i := range answers {
 		all.Go(func() {
 			f := &shardFollower{node: w.node, shard: uint32(i), ask: &peerv1.ReadReportsRequest{}}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -189,11 +189,7 @@ func (j *Judge) startComputation(key any, load fsm.SpecKey, f func()) <-chan str
 		defer j.endComputation(key, load, c)
 		// A specification that makes the checker panic must not take down this node, and
 		// after it the next leader.
-		defer func() {
-			if p := recover(); p != nil {
-				j.log.Error("a judgement panicked, so it has no result; the node continues to run", "spec", load.Name, "panic", p, "stack", string(debug.Stack()))
-			}
-		}()
+		defer panics.Recover(func(p *panics.Panic) { p.Log(j.log, "method", "judging a step", "spec", load.Name) })
 		f()
 	})
 	return c.done

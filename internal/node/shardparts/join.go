@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/sys/panics"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring/slot"
 )
@@ -54,10 +55,13 @@ func Empty(restore *statev1.Restore, send func([]byte) error) error {
 // copy adds the records of a shard to out, and returns its header.
 func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.ShardHeader, err error) {
 	r, w := io.Pipe()
-	copied := make(chan error, 1)
-	var unsent error
-	go func() {
-		err := snapshot.Read(r, func(raw []byte) error {
+	var unsent, damaged error
+	var copying panics.Group
+	defer copying.Wait()
+	defer w.Close() // after a panic of read
+	copying.Go(func() {
+		defer r.Close() // after a panic of this goroutine
+		damaged = snapshot.Read(r, func(raw []byte) error {
 			if header == nil {
 				if err := snapshot.Decode(raw, func(r *statev1.Record) error { header = r.GetShardHeader(); return nil }); err != nil {
 					return err
@@ -66,15 +70,14 @@ func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.Shard
 			unsent = out.Record(raw)
 			return unsent
 		})
-		_ = r.CloseWithError(err)
-		copied <- err
-	}()
+		_ = r.CloseWithError(damaged)
+	})
 	err = read(shard, func(piece []byte) error {
 		_, err := w.Write(piece)
 		return err
 	})
 	_ = w.CloseWithError(err) // nil: the end of the snapshot
-	damaged := <-copied
+	copying.Wait()
 	return header, cmp.Or(unsent, err, damaged)
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/spexio/spex/internal/sys/panics"
 )
 
 // rereadAge is how old a dialler's files may be when it connects. It reads older ones again first,
@@ -209,13 +211,23 @@ func (a *Acceptor) refuse(conn net.Conn, err error) {
 	a.Refused(address, explain(err, address, set.Authorities, a.Files.names.CA, a.Files.opts.Now()))
 }
 
+// closeAfterPanic ends a connection whose handshake has panicked.
+func (a *Acceptor) closeAfterPanic(conn net.Conn, p *panics.Panic) {
+	p.Log(a.Files.opts.Logger, "method", "a handshake")
+	_ = conn.Close()
+}
+
 // Credentials returns the credentials of a gRPC server.
 func (a *Acceptor) Credentials() credentials.TransportCredentials { return acceptorCredentials{a} }
 
 type acceptorCredentials struct{ *Acceptor }
 
 // ServerHandshake implements credentials.TransportCredentials. gRPC has set a deadline.
-func (a acceptorCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (a acceptorCredentials) ServerHandshake(conn net.Conn) (_ net.Conn, _ credentials.AuthInfo, err error) {
+	defer panics.Recover(func(p *panics.Panic) {
+		a.closeAfterPanic(conn, p)
+		err = credentials.ErrConnDispatched
+	})
 	if a.Inner != nil && a.Inner(conn) {
 		return insecure.NewCredentials().ServerHandshake(conn)
 	}

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/spexio/spex/internal/sys/panics"
 )
 
 // handshakeWithin is how long a caller of an HTTP listener may take for its handshake.
@@ -45,6 +47,7 @@ func (l *listener) run() {
 }
 
 func (l *listener) begin(conn net.Conn) {
+	defer panics.Recover(func(p *panics.Panic) { l.acceptor.closeAfterPanic(conn, p) })
 	_ = conn.SetDeadline(time.Now().Add(handshakeWithin))
 	first, err := peek(conn)
 	if err != nil {
