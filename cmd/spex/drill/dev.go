@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,14 +14,20 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drillkit"
 	"github.com/spexio/spex/internal/sys/freeport"
 )
 
-// drillCluster is a cluster of processes of this program, on loopback.
+// drillCluster is a cluster of processes of this program, on loopback. It has TLS and tokens, as in production.
 type drillCluster struct {
 	a     *cli.App
 	dir   string
 	nodes []*drillProcess
+
+	secrets *drillkit.Secrets
+	tokens  drillkit.Tokens
+	// revoked is nil until the nodes serve.
+	revoked *drillkit.RevokedCaller
 }
 
 // drillProcess is one node of a drillCluster.
@@ -110,6 +117,13 @@ func startDrillCluster(ctx context.Context, a *cli.App, f *drillFlags) (_ *drill
 	if err != nil {
 		return nil, err
 	}
+	host, _, err := net.SplitHostPort(ports[0]) // all addresses have this host
+	if err != nil {
+		return nil, err
+	}
+	if d.secrets, err = drillkit.NewSecrets(dir, "drill", host); err != nil {
+		return nil, err
+	}
 	var join []string
 	for i := range f.dev {
 		join = append(join, ports[3*i+2])
@@ -122,6 +136,7 @@ func startDrillCluster(ctx context.Context, a *cli.App, f *drillFlags) (_ *drill
 			"--peer-listen", ports[3*i+1], "--gossip", ports[3*i+2], "--join", strings.Join(join, ","),
 			"--expect", fmt.Sprint(f.dev), "--shards", fmt.Sprint(f.shards),
 		}
+		p.args = append(p.args, d.secrets.Flags()...)
 		d.nodes = append(d.nodes, p)
 		if p.proc, err = startProcess(program, p.args, p.log); err != nil {
 			return nil, err
@@ -134,6 +149,9 @@ func startDrillCluster(ctx context.Context, a *cli.App, f *drillFlags) (_ *drill
 		if err := p.awaitReady(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if err := d.admitCallers(ctx); err != nil {
+		return nil, err
 	}
 	return d, nil
 }
@@ -222,6 +240,9 @@ func (d *drillCluster) Mend(_ context.Context, node string, kind drill.FaultKind
 
 // close ends the processes, and deletes their data and logs unless the drill has failed.
 func (d *drillCluster) close(failed bool) error {
+	if d.revoked != nil {
+		d.revoked.Stop()
+	}
 	var errs []error
 	for _, p := range d.nodes {
 		if p.proc != nil {

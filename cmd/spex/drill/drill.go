@@ -64,6 +64,9 @@ isolated, one at a time: by agents that run on their machines (--agent), by you 
 terminal (--ask), or in a cluster that the command starts for the purpose (--dev).
 Without any of these flags nothing is broken, and the clients run for --duration.
 
+The cluster of --dev has TLS and tokens of its own, and one more client keeps sending a
+revoked token. A panic in the log of one of its nodes is a broken promise.
+
 With --split-to the cluster splits shards meanwhile, some of them just before each fault.
 As with 'spex cluster shards', that cannot be undone.
 

@@ -26,8 +26,17 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	defer func() { err = errors.Join(err, end(err != nil)) }()
 	config := drill.Config{Addresses: addrs, Namespace: a.Namespace(), Seed: f.seed, Groups: f.groups, Clients: f.clients, SkipReplicas: !f.compare}
-	if f.dev == 0 { // the cluster of --dev speaks plain text
+	dev, _ := breaker.(*drillCluster)
+	reported := false
+	if dev == nil {
 		a.Identify(&config.Options)
+	} else {
+		config.Options = dev.secrets.Options(config.Options, dev.tokens.Service)
+		defer func() {
+			if !reported {
+				err = dev.explain(err)
+			}
+		}()
 	}
 	w, err := drill.NewWorkload(config)
 	if err != nil {
@@ -72,8 +81,19 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 		return err
 	}
 	verdict := drill.Check(h, final)
+	if dev != nil {
+		panicked, err := dev.panics()
+		if err != nil {
+			return err
+		}
+		verdict.Violations = append(panicked, verdict.Violations...)
+	}
 	evidence = !verdict.OK()
 	report := drill.NewReport(h, verdict, faults)
+	reported = true
+	if dev != nil {
+		report.Checks = append(report.Checks, checkPanic)
+	}
 	var gates gates
 	if watch != nil {
 		report.Deviations = watch.result(report)
