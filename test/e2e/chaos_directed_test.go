@@ -17,8 +17,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/failpoint"
@@ -35,8 +33,7 @@ func TestMinorityRefuses(t *testing.T) {
 	applyText(t, a.servers, chaosSpec)
 	p := startProbes(a, "probe", 3)
 	alone := a.leading()[0]
-	// A plain connection, because the client would retry.
-	conn, err := grpc.NewClient("passthrough:///"+alone.client, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := a.connectPlainly(alone)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +248,7 @@ func entries(t *testing.T, dir string) (names []string) {
 func (a *arena) fillLog(instances int) {
 	a.t.Helper()
 	applyText(a.t, a.servers, strings.Replace(chaosSpec, "name: probe", "name: bulk", 1))
-	c, err := client.Dial(context.Background(), client.Options{Addresses: a.addresses()})
+	c, err := client.Dial(context.Background(), a.identified(client.Options{Addresses: a.addresses()}))
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -59,7 +59,7 @@ func (r *round) checkNoNewNode(what string) {
 func otherName(r *round, hold time.Duration) func() {
 	r.strangers++
 	name := fmt.Sprintf("stranger%d", r.strangers)
-	nd := r.strangerNode(name, "--cluster", "other", "--join", r.a.join())
+	nd := r.strangerNode(name, "--cluster", "other", "--join", r.a.join(), "--gossip-keys", r.a.secrets.GossipKeys)
 	r.a.start(nd)
 	r.note("%s has another cluster's name", name)
 	return func() {
@@ -78,17 +78,19 @@ func otherName(r *round, hold time.Duration) func() {
 func otherCluster(r *round, hold time.Duration) func() {
 	r.strangers++
 	name := fmt.Sprintf("stranger%d", r.strangers)
-	nd := r.strangerNode(name, "--expect", "1", "--shards", "1", "--replicas", "1")
+	// The stranger has the same secrets, so that only the id of its cluster tells it apart.
+	flags := append(r.a.secrets.Flags(), "--expect", "1", "--shards", "1", "--replicas", "1")
+	nd := r.strangerNode(name, flags...)
 	r.a.start(nd)
 	r.a.awaitReady(nd, 60*time.Second)
 	r.killStranger(nd)
-	nd = r.strangerNode(name, "--expect", "1", "--shards", "1", "--replicas", "1", "--join", r.a.join())
+	nd = r.strangerNode(name, append(flags, "--join", r.a.join())...)
 	r.a.start(nd)
 	r.note("%s belongs to another cluster of the same name", name)
 	return func() {
 		// The node serves its own cluster, and logs that it met another one.
 		r.a.awaitReady(nd, 60*time.Second)
-		own := r.a.connect(nd)
+		own := r.a.connectAs(r.a.secrets.Admin, nd)
 		deadline := time.Now().Add(30 * time.Second)
 		for {
 			text, err := os.ReadFile(filepath.Join(r.a.dir, name+".log"))

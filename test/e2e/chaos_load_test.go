@@ -35,7 +35,7 @@ func startChaosLoad(a *arena, seed uint64) *chaosLoad {
 	l := &chaosLoad{a: a, done: make(chan struct{})}
 	w, err := drill.NewWorkload(drill.Config{
 		Addresses: a.addresses(), Seed: seed, CallTimeout: chaosCall, ProbeEvery: -1, // TestChaos has its own probes
-		Options: client.Options{BackoffBase: 10 * time.Millisecond, BackoffMax: 200 * time.Millisecond, Handler: l.observe},
+		Options: a.identified(client.Options{BackoffBase: 10 * time.Millisecond, BackoffMax: 200 * time.Millisecond, Handler: l.observe}),
 	})
 	if err != nil {
 		a.t.Fatal(err)

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -158,7 +155,7 @@ func (r *round) unsettled() string {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	nd := r.a.nodes[0]
-	conn, err := grpc.NewClient("passthrough:///"+nd.client, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := r.a.connectPlainly(nd)
 	if err != nil {
 		return err.Error()
 	}

@@ -15,10 +15,11 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/drillkit"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// arena is a cluster on its own network, in which every kind of fault can be caused.
+// arena is a cluster on its own network, in which every kind of fault can be caused. It has TLS and tokens.
 type arena struct {
 	*servers
 	net   *network
@@ -26,6 +27,8 @@ type arena struct {
 	// expect is the number of servers that form the cluster.
 	expect int
 	admin  *client.Client
+	// revoked is nil until admitCallers has run.
+	revoked *drillkit.RevokedCaller
 }
 
 // newArena starts n nodes that form a cluster, and waits until all serve.
@@ -39,7 +42,7 @@ func newArena(t *testing.T, n int, extra ...string) *arena {
 	for _, nd := range a.nodes {
 		a.awaitReady(nd, 60*time.Second)
 	}
-	a.admin = a.connect(a.nodes...)
+	a.admitCallers()
 	return a
 }
 
@@ -62,6 +65,7 @@ func prepareArena(t *testing.T, n int, extra ...string) *arena {
 			t.Error(err)
 		}
 	})
+	a.secure()
 	for range n {
 		a.addNode()
 	}
@@ -101,19 +105,27 @@ func (a *arena) address(nd *node) {
 		"--space-low", "0", "--space-stop", "0",
 		// Far less than the instances of any test take, so that all faults meet checkpoints and reads from disk.
 		"--instance-cache", "512KiB")
+	nd.args = append(nd.args, a.secrets.Flags()...)
 	nd.args = append(nd.args, a.extra...)
+	a.sendRevoked(nd)
 }
 
 // connect returns a client that soon tries another node if one does not answer.
 func (s *servers) connect(nodes ...*node) *client.Client {
 	s.t.Helper()
+	return s.connectAs(s.token, nodes...)
+}
+
+// connectAs is connect with another token.
+func (s *servers) connectAs(token string, nodes ...*node) *client.Client {
+	s.t.Helper()
 	var addrs []string
 	for _, nd := range nodes {
 		addrs = append(addrs, nd.client)
 	}
-	c, err := client.Dial(context.Background(), client.Options{
+	c, err := client.Dial(context.Background(), s.identifiedAs(token, client.Options{
 		Addresses: addrs, AttemptTimeout: 500 * time.Millisecond, BackoffBase: 10 * time.Millisecond, BackoffMax: 100 * time.Millisecond,
-	})
+	}))
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -124,7 +124,7 @@ func startSplitting(t *testing.T, action string, stages []string) *splitting {
 		s.arm(nd)
 	}
 	r.a.revive()
-	r.a.admin = r.a.connect(r.a.nodes...)
+	r.a.admitCallers()
 	applyText(t, r.a.servers, chaosSpec)
 	r.probe = startProbes(r.a, "probe", 1)
 	r.load = startChaosLoad(r.a, r.seed)

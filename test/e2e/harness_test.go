@@ -22,6 +22,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/drillkit"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
@@ -103,6 +104,9 @@ type servers struct {
 	dir   string
 	nodes []*node
 	extra []string
+	// secrets is nil if the servers have neither TLS nor tokens. Otherwise new clients show token.
+	secrets *drillkit.Secrets
+	token   string
 }
 
 // startServers starts n servers that form a cluster, and waits until all are ready.
@@ -161,6 +165,7 @@ func (s *servers) cleanup() {
 	for _, nd := range s.nodes {
 		nd.Kill()
 	}
+	s.checkNoPanic()
 	if s.t.Failed() {
 		s.t.Logf("the logs of the servers are in %s", s.dir)
 		return
@@ -264,7 +269,7 @@ func (s *servers) byID(id string) *node {
 
 func (s *servers) dial(options ...grpc.DialOption) *client.Client {
 	s.t.Helper()
-	c, err := client.Dial(context.Background(), client.Options{Addresses: s.addresses(), Timeout: 30 * time.Second, Spread: true, DialOptions: options})
+	c, err := client.Dial(context.Background(), s.identified(client.Options{Addresses: s.addresses(), Timeout: 30 * time.Second, Spread: true, DialOptions: options}))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -286,7 +291,8 @@ type command struct {
 
 func (s *servers) startSpex(args ...string) *command {
 	s.t.Helper()
-	return startSpex(s.t, append([]string{"SPEX_ADDR=" + strings.Join(s.addresses(), ",")}, os.Environ()...), args...)
+	env := append([]string{"SPEX_ADDR=" + strings.Join(s.addresses(), ",")}, os.Environ()...)
+	return startSpex(s.t, append(env, s.identity()...), args...)
 }
 
 func startSpex(t *testing.T, env []string, args ...string) *command {
