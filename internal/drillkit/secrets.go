@@ -19,6 +19,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/certs"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -106,17 +107,29 @@ type Tokens struct {
 
 // CreateTokens creates both tokens, and revokes one. admin is a client with the admin token.
 func CreateTokens(ctx context.Context, admin *client.Client) (Tokens, error) {
-	grants := []*typesv1.Grant{{Role: auth.Owner, Namespace: "*"}, {Role: auth.Operator}}
-	forgotten, err := admin.CreateToken(ctx, &spexv1.CreateTokenRequest{Name: "forgotten-service", Grants: grants})
+	forgotten, err := createToken(ctx, admin, "forgotten-service")
 	if err != nil {
 		return Tokens{}, fmt.Errorf("create a token to revoke: %w", err)
 	}
 	if _, err := admin.RevokeToken(ctx, forgotten.GetInfo().GetId()); err != nil {
 		return Tokens{}, fmt.Errorf("revoke a token: %w", err)
 	}
-	service, err := admin.CreateToken(ctx, &spexv1.CreateTokenRequest{Name: "service", Grants: grants})
+	service, err := createToken(ctx, admin, "service")
 	if err != nil {
 		return Tokens{}, fmt.Errorf("create the token of the workload: %w", err)
 	}
 	return Tokens{Service: service.GetToken(), Revoked: forgotten.GetToken()}, nil
+}
+
+// createToken tries a few times. The client does not repeat this call, and the leaders of a new cluster still move.
+func createToken(ctx context.Context, admin *client.Client, name string) (resp *spexv1.CreateTokenResponse, err error) {
+	const attempts = 5
+	grants := []*typesv1.Grant{{Role: auth.Owner, Namespace: auth.Everywhere}, {Role: auth.Operator}}
+	for range attempts {
+		resp, err = admin.CreateToken(ctx, &spexv1.CreateTokenRequest{Name: name, Grants: grants})
+		if err == nil || signal.Sleep(ctx, time.Second) != nil {
+			break
+		}
+	}
+	return resp, err
 }

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/panics"
 )
 
 // drillReport is the part of the output of `spex drill -o json` that the tests check.
@@ -165,6 +167,31 @@ func TestDrillIsInterrupted(t *testing.T) {
 	}
 	if report := decode[drillReport](t, stdout.String()); !report.OK || len(report.Faults) < 2 || report.Counts.Acknowledged == 0 {
 		t.Errorf("%s", stdout.String())
+	}
+}
+
+// TestDrillFindsARecoveredPanic: a node survives the panic of a call, so only its log shows the fault.
+func TestDrillFindsARecoveredPanic(t *testing.T) {
+	dir := t.TempDir()
+	running := startSpex(t, append(os.Environ(), "TMPDIR="+dir), "drill", "--dev", "--shards", "1", "--groups", "1", "--count", "1", "--faults", "pause", "--hold", "200ms", "--settle", "200ms", "-o", "json")
+	var logs []string
+	for n := 0; len(logs) == 0 && n < 6000; n++ {
+		wait(10 * time.Millisecond)
+		logs, _ = filepath.Glob(filepath.Join(dir, "spex-drill-*", "n2.log"))
+	}
+	for _, path := range logs {
+		log, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
+		if err != nil {
+			t.Error(err)
+			break
+		}
+		defer log.Close()
+		panics.Catch(func() { panic("boom") }).Log(slog.New(slog.NewTextHandler(log, nil)))
+	}
+	r := running.wait()
+	report := decode[drillReport](t, r.stdout)
+	if r.code != 1 || report.OK || len(report.Violations) != 1 || report.Violations[0].Check != "node-panicked" {
+		t.Errorf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 }
 

@@ -5,11 +5,13 @@ package e2e
 import (
 	"context"
 	"path/filepath"
+	"strings"
 
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drillkit"
+	"github.com/spexio/spex/internal/sys/panics"
 )
 
 // identified returns the options of a client with TLS and a token, if the servers want them.
@@ -47,8 +49,8 @@ func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]strin
 
 func (bearer) RequireTransportSecurity() bool { return true }
 
-// checkNoPanic fails the test if a log in the directory of the servers has a panic. A node survives the panic of a call, and a
-// client may hide it by a retry.
+// checkNoPanic fails the test if a log in the directory of the servers has a recovered panic, which a client's retry may hide.
+// Each test judges crashes itself: a build that is broken on purpose may crash.
 func (s *servers) checkNoPanic() {
 	logs, err := filepath.Glob(filepath.Join(s.dir, "*.log"))
 	if err != nil {
@@ -59,7 +61,7 @@ func (s *servers) checkNoPanic() {
 		if err != nil {
 			s.t.Error(err)
 		}
-		if line != "" {
+		if strings.Contains(line, panics.Message) {
 			s.t.Errorf("%s has a panic: %s", log, line)
 		}
 	}
