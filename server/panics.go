@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 
@@ -31,14 +32,19 @@ func (g guardedSpans) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	g.Handler.HandleRPC(ctx, event)
 }
 
-// guardedCollector logs a panic during a scrape like any other. The scrape goes on without the remaining metrics.
+// guardedCollector logs a panic during a scrape like any other. The registry then reports the collector as failed, and the
+// scrape has the other metrics.
 type guardedCollector struct {
 	prometheus.Collector
 	log *slog.Logger
 }
 
 func (g guardedCollector) Collect(out chan<- prometheus.Metric) {
-	defer panics.Recover(func(p *panics.Panic) { p.Log(g.log, "method", "GET /metrics") })
+	defer panics.Recover(func(p *panics.Panic) {
+		p.Log(g.log, "method", "GET /metrics")
+		failure := errors.New("the collector panicked; the log of the node has the details")
+		out <- prometheus.NewInvalidMetric(prometheus.NewInvalidDesc(failure), failure)
+	})
 	g.Collector.Collect(out)
 }
 

@@ -12,7 +12,7 @@ import (
 var layers = [][]string{
 	{"test"},
 	{"cmd", "internal/testkit", "examples"},
-	{"internal/ingest", "internal/drillkit", "backup", "drill", "spextest", "transport"},
+	{"internal/ingest", "backup", "drill", "spextest", "internal/drillkit", "transport"},
 	{"server", "client/local", "internal/logs"},
 	{"client", "transport/rpc", "transport/httpapi", "console", "webhook", "cluster"},
 	{"internal/node/models", "internal/node/deviations"},
