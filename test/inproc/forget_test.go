@@ -15,7 +15,9 @@ import (
 
 // An idle cluster forgets a deleted specification once the tombstones of its instances are old. What the instances did after the
 // deletion stays on the list, and the numbers of the versions stay taken, also in a cluster that is restored from a backup.
-func TestADeletedSpecificationIsForgotten(t *testing.T) { inBubble(t, testADeletedSpecificationIsForgotten) }
+func TestADeletedSpecificationIsForgotten(t *testing.T) {
+	inBubble(t, testADeletedSpecificationIsForgotten)
+}
 
 func testADeletedSpecificationIsForgotten(t *testing.T) {
 	ctx := t.Context()
