@@ -69,6 +69,13 @@ func testADeletedSpecificationIsForgotten(t *testing.T) {
 			t.Errorf("%s lists %v, want only the deviation after the deletion", name, actions)
 		}
 		applyCounter(t, cl, stops)
+		list, err = cl.FindDeviations(ctx, &spexv1.ListDeviationsRequest{})
+		must(list, err)
+		for _, checked := range list.GetChecked() {
+			if checked.GetSteps() > 0 {
+				t.Errorf("%s counts steps of the deleted specification for the new one: %v", name, checked)
+			}
+		}
 		if version := mustInit(t, cl, "counter", "next").GetSpecVersion(); version != 2 {
 			t.Errorf("%s gives the specification version %d, want 2", name, version)
 		}

@@ -44,6 +44,16 @@ func (c Decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
 	return c.Catalog.Deleted(key) && (len(later) == 0 || at.Before(later[len(later)-1].AppliedAt))
 }
 
+// ofDeleted reports whether steps belong to a deleted version. The last of them was stored at a time, in Unix nanoseconds. Version 0
+// stands for the retired versions: their steps belong to a deleted one unless the specification had been applied again by then.
+func (c Decisions) ofDeleted(key fsm.SpecKey, last int64) bool {
+	if key.Version != 0 || c.Catalog.Decision(key.Namespace, key.Name, "") == nil {
+		return c.Catalog.Deleted(key)
+	}
+	later := c.Catalog.Versions(key.Namespace, key.Name)
+	return len(later) == 0 || last < later[len(later)-1].AppliedAt.UnixNano()
+}
+
 // StateOf returns the state that a report gives its deviation, and when that was decided. Of a report without a kind, only the id counts.
 func (c Decisions) StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time) {
 	d := triage.PartOf(r)

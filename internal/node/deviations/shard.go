@@ -191,7 +191,7 @@ func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResp
 	for _, d := range slices.Concat(resp.Deviations, resp.List) {
 		all, last := triage.Seen(d)
 		counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
-		if counted && !catalog.Deleted(fsm.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.SpecVersion}) {
+		if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.SpecVersion}, last) {
 			var inTime int64
 			for _, n := range d.Course {
 				inTime += n
