@@ -142,7 +142,7 @@ func (p *preparation) text() string {
 	}
 	lines := commented(
 		fmt.Sprintf("Prepares database %q for Spex, and changes no row. Have %s run it, with autocommit on.", p.found.Database, p.who()),
-		"It is one statement: after an error nothing has changed, and a second run changes nothing.",
+		"It is one statement: after an error nothing has changed, and a second run changes nothing, though it may fail.",
 		"If it gives up on a lock, run it again when no long transaction uses the tables.")
 	section := func(text []string) {
 		if len(text) > 0 {

@@ -365,3 +365,19 @@ func TestTheOffersWorkAndAreNotApplied(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoFollowsRenamedTables(t *testing.T) {
+	f := newFixture(t, shared, plainTable+`create table byindex (id int not null, state text); create unique index unique_id on byindex (id);
+		alter table byindex replica identity using index unique_id`)
+	f.config.Tables = append(f.config.Tables, "byindex")
+	for _, table := range f.config.Tables {
+		f.needs = append(f.needs, source.Need{Table: table, Column: "state", Old: true, Place: "m.yaml:1"})
+	}
+	f.mustRun(f.refusal().SQL)
+	f.sql("alter table t rename to renamed; alter index unique_id rename to other_name")
+	dropped, err := f.dropSlot()
+	must(t, err)
+	f.wantText(dropped.SQL, `ALTER TABLE "public"."renamed" REPLICA IDENTITY DEFAULT;`)
+	f.wantText(dropped.SQL, "public.byindex keeps REPLICA IDENTITY FULL")
+	f.mustRun(dropped.SQL)
+}

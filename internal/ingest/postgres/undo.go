@@ -17,6 +17,8 @@ const publicationNote = "Made for spex ingest. Replica identities before: "
 type formerIdentity struct {
 	Schema string `json:"schema"`
 	Table  string `json:"table"`
+	// OID finds the table after it was renamed. The name finds it after a dump and a restore.
+	OID uint32 `json:"oid,omitempty"`
 	// Index is set for USING INDEX, and Nothing for NOTHING. Otherwise it was DEFAULT.
 	Index   string `json:"index,omitempty"`
 	Nothing bool   `json:"nothing,omitempty"`
@@ -25,7 +27,7 @@ type formerIdentity struct {
 }
 
 func formerIdentityOf(p part) formerIdentity {
-	former := formerIdentity{Schema: p.Schema, Table: p.Name, Index: p.Index, Nothing: p.Nothing}
+	former := formerIdentity{Schema: p.Schema, Table: p.Name, OID: p.OID, Index: p.Index, Nothing: p.Nothing}
 	for _, l := range p.listings {
 		former.Publications = append(former.Publications, l.Publication)
 	}
@@ -66,9 +68,16 @@ func (f *footprint) note() string {
 	return publicationNote + string(list)
 }
 
-// stillFullSQL takes a schema and a table.
+// stillFullSQL takes the schema, table, OID and index of a formerIdentity, and the mapping's publication. It returns the present name of
+// the table. It finds nothing if the index has lost its name, since the undo would fail as a whole.
 const stillFullSQL = `
-select from pg_class c join pg_namespace n on n.oid = relnamespace where nspname = $1 and relname = $2 and relreplident = 'f'`
+select nspname as schema, relname as table from pg_class c join pg_namespace n on n.oid = relnamespace
+where relreplident = 'f'
+  and (nspname = $1 and relname = $2 or c.oid = $3::oid and exists (
+    select from pg_publication_rel r join pg_publication p on p.oid = prpubid
+    where pubname = $5 and prrelid in (select c.oid union select pg_partition_ancestors(c.oid)::oid)))
+  and ($4::text = '' or exists (select from pg_index join pg_class x on x.oid = indexrelid where indrelid = c.oid and x.relname = $4::text))
+order by c.oid <> $3::oid`
 
 // readFootprint finds what earlier SQL has left in the database. p is nil if there is no publication.
 func (s *reader) readFootprint(ctx context.Context, d *db, database string, p *publication) (*footprint, error) {
@@ -79,11 +88,12 @@ func (s *reader) readFootprint(ctx context.Context, d *db, database string, p *p
 	noted, own := p.formerIdentities()
 	f := &footprint{role: role, ownsPublication: own}
 	for _, former := range noted {
-		rows, err := query[struct{}](ctx, d, stillFullSQL, former.Schema, former.Table)
+		rows, err := query[struct{ Schema, Table string }](ctx, d, stillFullSQL, former.Schema, former.Table, former.OID, former.Index, s.Publication)
 		if err != nil {
 			return nil, fmt.Errorf("look up table %s.%s: %w", former.Schema, former.Table, err)
 		}
 		if len(rows) > 0 {
+			former.Schema, former.Table = rows[0].Schema, rows[0].Table
 			f.identities = append(f.identities, former)
 		}
 	}
@@ -147,7 +157,7 @@ func restoreIdentities(out *script, identities []formerIdentity) {
 		out.add("    pg_publication JOIN pg_publication_tables USING (pubname) JOIN pg_namespace n ON nspname = schemaname")
 		out.add("    JOIN pg_class c ON relnamespace = n.oid AND relname = tablename")
 		out.add("    WHERE %s AND c.oid IN (SELECT part UNION SELECT pg_partition_ancestors(part))) THEN", condition)
-		out.add("  RAISE 'Another publication sends one of these tables now, and may need FULL: take that table out of this SQL.';")
+		out.add("  RAISE 'Another publication sends one of these tables now, and may need FULL: see pg_publication_tables. If it belongs to another mapping, undo that first. Otherwise take the table out of this SQL.';")
 		out.add("END IF;")
 	}
 }
