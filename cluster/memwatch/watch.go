@@ -203,6 +203,6 @@ func (w *Watch) refusal(members []string) (why string, steps bool) {
 	if steps {
 		what, others = "new data", "reads and deletions go on"
 	}
-	return fmt.Sprintf("it takes no %s: %s; %s; give the node more memory or a smaller --instance-cache, and it takes them again",
+	return fmt.Sprintf("it takes no %s: %s; %s; give the node more memory or a smaller --instance-cache, or delete unused specifications with their instances, and it takes them again",
 		what, strings.Join(short, ", and "), others), steps
 }
