@@ -69,7 +69,7 @@ func TestListenError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	_, err = listenHTTP(func(address string) (net.Listener, error) { return net.Listen("tcp", address) }, l.Addr().String())
+	_, err = listenHTTP(nil, l.Addr().String())
 	if want := "listen for HTTP (--http-listen " + l.Addr().String(); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.HasSuffix(err.Error(), "or choose another address") {
 		t.Errorf("got %v", err)
 	}
