@@ -104,7 +104,8 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	f.checkPublication(found.tables)
 	found.unread = f.checkUnread(found.tables)
 	publishes := len(f.repairs.unpublished) > 0 || f.repairs.viaRoot
-	if publishes && len(slots) > 0 && !s.ReadOnly && !s.remembers() {
+	slotMissesChanges := publishes && len(slots) > 0
+	if slotMissesChanges && !s.ReadOnly && !s.remembers() {
 		f.problems = append(f.problems, "The slot lacks the changes that were not published. Run 'spex ingest drop-slot' too, so that all rows are read again.")
 	}
 	found.warnings = f.warnings

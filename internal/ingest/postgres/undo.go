@@ -188,7 +188,8 @@ func (s *reader) leftBehind(ctx context.Context, d *db) (string, error) {
 		}
 		for _, p := range t.parts {
 			sentByOthers := slices.ContainsFunc(p.listings, func(l listing) bool { return l.Publication != s.Publication })
-			if p.Full && !sentByOthers && !known.has(p) && !doubtful.has(p) {
+			listed := known.has(p) || doubtful.has(p)
+			if p.Full && !sentByOthers && !listed {
 				doubtful.identities = append(doubtful.identities, formerIdentity{Schema: p.Schema, Table: p.Name})
 			}
 		}
