@@ -47,7 +47,7 @@ func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.Ins
 	v, index, ok := r.Machine.InstanceAt(key)
 	var held []*fsm.HeldView
 	if !ok {
-		held = r.Machine.Held(key)
+		held = r.Machine.HeldFor(key, r.Specs)
 	}
 	if err := r.readFailure(); err != nil {
 		return nil, err

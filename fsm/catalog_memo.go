@@ -13,7 +13,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxMemos bounds the memos of the sources of one namespace, and in all namespaces together those whose specifications are forgotten.
+// MaxMemos bounds the memos of the sources of one specification; below feature level 10, of one namespace. It also bounds the memos whose
+// specifications are forgotten, in all namespaces together.
 const MaxMemos = 1024
 
 // memos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
@@ -70,6 +71,43 @@ func (all memos) limitOrphans(namespace string, exists func(namespace, name stri
 	}
 }
 
+// makeRoom removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
+// sender of next has a role for all its specifications. So only a memo without any other specification may go.
+func (all memos) makeRoom(next *statev1.SourceMemo, marks watermarks) *Error {
+	kept := all.of(next.Namespace, "")
+	count := map[string]int{}
+	for _, m := range kept {
+		for _, name := range m.Specs {
+			count[name]++
+		}
+	}
+	var spares []*statev1.SourceMemo
+	for _, name := range next.Specs {
+		if count[name] < MaxMemos {
+			continue
+		}
+		var own []*statev1.SourceMemo
+		for _, m := range kept {
+			if slices.Contains(m.Specs, name) && scope(m.Specs).within(next.Specs) {
+				own = append(own, m)
+			}
+		}
+		spare := spareMemo(own, next, marks.of(next.Namespace, ""))
+		if spare == nil {
+			return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+				"the sources of the specification %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", name, MaxMemos)
+		}
+		spares = append(spares, spare)
+		for _, freed := range spare.Specs {
+			count[freed]--
+		}
+	}
+	for _, spare := range spares {
+		all.Delete(spare)
+	}
+	return nil
+}
+
 // applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
 func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
 	if c.level < feature.Memos {
@@ -83,7 +121,11 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
 		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
 			return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
 		}
-		if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {
+		if c.level >= feature.MemosApart {
+			if err := c.memos.makeRoom(m, c.watermarks); err != nil {
+				return Result{Err: err}
+			}
+		} else if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {
 			spare := spareMemo(all, m, c.watermarks.of(m.GetNamespace(), ""))
 			if spare == nil {
 				return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -67,4 +68,34 @@ func TestTheGapOfAnotherRunIsNews(t *testing.T) {
 	w.want("its repetition", say(&statev1.Watermark{Gaps: 1, GapRun: 1, GapReason: "a"}), "1 a 1h0m0s")
 	w.want("a run that skips", say(&statev1.Watermark{Skipped: 1, SkippedRun: 2, GapRun: 2}), "1 a 2h0m0s")
 	w.want("as many in that run", say(&statev1.Watermark{Gaps: 1, GapRun: 2, GapReason: "b"}), "1 b 0s")
+}
+
+func TestMemosDisplaceNoneOfAnotherSpecification(t *testing.T) {
+	// fill keeps one memo of till, whose source has ended, and then more memos of order than there is room for.
+	fill := func(level uint32) *tills {
+		w := newTills(t, "")
+		w.catalog.do(applySpecCommand("order", inline(t, order())))
+		w.c.level = level
+		w.memo("till", "ended", "db", 1, "")
+		w.c.applyMemo(&statev1.SourceMemo{Namespace: "default", Source: "shared", Key: "db", Specs: []string{"order", "till"}})
+		for i := range MaxMemos {
+			w.c.now++
+			w.want("a memo of order", w.memo("order", "busy", fmt.Sprint(i), 1, ""), "true")
+		}
+		return w
+	}
+	kept := func(w *tills) string {
+		return fmt.Sprint(len(w.c.Memos("default", "ended")), len(w.c.Memos("default", "shared")), len(w.c.Memos("default", "busy")))
+	}
+	w := fill(feature.MemosApart - 1)
+	w.want("before its level", kept(w), fmt.Sprint(0, 0, MaxMemos))
+
+	w = fill(feature.MemosApart)
+	w.want("the memos of till, of both and of order", kept(w), fmt.Sprint(1, 1, MaxMemos-1))
+	w.c.applyWatermarks(&statev1.SetWatermarks{Set: []*statev1.Watermark{{Namespace: "default", Spec: "order", Source: "busy"}}})
+	w.want("one too many for order", w.memo("order", "other", "db", 1, ""), "REASON_LIMIT_EXCEEDED")
+	w.want("till still has room", w.memo("till", "new", "db", 1, ""), "true")
+	w.want("without displacing any", kept(w), fmt.Sprint(1, 1, MaxMemos-1))
+	w.c.applyMemo(&statev1.SourceMemo{Namespace: "default", Source: "shared2", Key: "db", Specs: []string{"till", "order"}})
+	w.want("a memo of both displaces only where it needs room", kept(w), fmt.Sprint(1, 0, MaxMemos-1))
 }

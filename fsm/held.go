@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -227,8 +228,12 @@ func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.
 func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
 	st := heldStep{cmd: c, at: s.now, until: s.now + int64(s.causeTimeout(rec))}
+	full := len(old.all()) >= MaxHeldOfOne
 	switch {
-	case old != nil && len(old.steps) >= MaxHeldOfOne:
+	case full && !old.steps[0].openTo(rec, c.GetSpecs()):
+		return refuse(typesv1.Reason_REASON_HELD_LIMIT,
+			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held", len(old.steps), key.ID)
+	case full:
 		return refuse(typesv1.Reason_REASON_HELD_LIMIT,
 			"%d steps of %q already wait for requests that they follow from, the first for %q: send that request, or wait until the first step is no longer held", len(old.steps), key.ID, old.steps[0].cmd.GetAfter()[0])
 	case s.heldCount >= MaxHeld || s.heldBytes+st.size() > MaxHeldBytes:
@@ -432,7 +437,8 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 }
 
 // beginHolds is called when an instance begins. Steps may have been held for it before, with the default
-// timeout. beginHolds changes the end of these holds to the timeout of the instance's specification.
+// timeout. beginHolds changes the end of these holds to the timeout of the instance's specification, and
+// ends those of the steps for other specifications.
 func (s *Shard) beginHolds(rec *record) {
 	h := s.heldBy(rec.key)
 	if h == nil {
@@ -444,4 +450,7 @@ func (s *Shard) beginHolds(rec *record) {
 		steps[i].until = steps[i].at + timeout
 	}
 	s.setHeld(rec.key, steps)
+	if s.level >= feature.HeldApart {
+		s.loseForeign(rec.key, rec.spec.Name)
+	}
 }

@@ -22,11 +22,7 @@ func (s *Shard) heldViews(rec *record, key Key) []*HeldView {
 
 // Held lists the held steps of an identifier in the order in which they arrived, even if no instance uses the
 // identifier yet.
-func (s *Shard) Held(key Key) []*HeldView {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.heldViews(s.records.peek(key), key)
-}
+func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
 
 // Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
 // before the given time. The parameters after and through are the bounds of the list: each identifier is greater than

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -13,6 +14,12 @@ const maxLost = MaxHeldOfOne
 // lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
 // with its instance, or else like a tombstone, until the request window ends or an instance begins.
 func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := scopeOf(st.cmd)
+	apart := len(sc) > 0 && (rec == nil || !sc.has(rec.spec.Name))
+	if apart && s.level >= feature.HeldApart {
+		s.loseApart(rec, key, st, reason)
+		return
+	}
 	of := SpecKey{Namespace: key.Namespace}
 	if rec != nil && (rec.spec.Name != "" || s.level < LevelLookup) {
 		of = rec.spec
@@ -32,6 +39,36 @@ func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReaso
 		s.keepLost(rec, key, report.Lost)
 	}
 	s.report(report)
+}
+
+// loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
+// specifications of the scope, and its reports say nothing about the instance.
+func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := scope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	lost := func() *statev1.LostStepRecord {
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.now, Reason: reason}
+	}
+	if rec == nil || rec.spec.Name == "" {
+		kept := lost()
+		kept.Specs = sc
+		s.keepLost(rec, key, kept)
+	}
+	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
+		of := SpecKey{Namespace: key.Namespace, Name: name}
+		s.activityOf(of).Lost++
+		report := &statev1.ReportRecord{
+			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
+			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
+		}
+		if st.until < s.now {
+			report.Deadline = st.until
+		}
+		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
+			report.Data = st.cmd.GetData()
+		}
+		s.report(report)
+	}
 }
 
 func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
@@ -59,7 +96,7 @@ func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
 	if outside(r, []string{spec}) != nil {
 		return nil
 	}
-	return r.lost
+	return slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return !scope(l.GetSpecs()).has(spec) })
 }
 
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
@@ -67,8 +104,12 @@ func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
 func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if rec := s.records.peek(key); rec != nil && outside(rec, specs) == nil {
+	rec := s.records.peek(key)
+	if rec == nil || outside(rec, specs) != nil {
+		return nil
+	}
+	if rec.spec.Name != "" {
 		return rec.lost
 	}
-	return nil
+	return slices.DeleteFunc(slices.Clone(rec.lost), func(l *statev1.LostStepRecord) bool { return !scope(l.GetSpecs()).within(specs) })
 }

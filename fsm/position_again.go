@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -40,13 +41,19 @@ func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
 		res.Replaced = append(res.Replaced, p.proto())
 		s.ledger.Mend(ledger.DroppedKey(rec.key.Namespace, p.spec, typesv1.Effect_EFFECT_OUT_OF_ORDER), p.read.GetOutOfOrder())
 	}
+	var others []heldStep
+	for _, st := range s.heldBy(rec.key).all() {
+		if s.level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs()) {
+			others = append(others, st)
+		}
+	}
 	s.change(rec.key, rec, func(rec *record) {
 		if rec.live != nil {
 			s.endInstance(rec)
 		}
 		*rec = record{key: rec.key, incarnation: rec.incarnation, spec: rec.spec, cached: rec.cached}
 	})
-	s.setHeld(rec.key, nil)
+	s.setHeld(rec.key, others)
 	return res
 }
 

@@ -119,6 +119,11 @@ const (
 const (
 	// Forget: the machines forget a deleted specification once nothing needs it.
 	Forget = 10
+	// HeldApart: a held step that cannot be meant for the specification of its identifier is lost when the instance begins, and
+	// counts only for the specifications of its sender.
+	HeldApart = 10
+	// MemosApart: memos are limited for each specification, and make room only for a memo of all their specifications.
+	MemosApart = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

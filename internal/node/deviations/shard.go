@@ -228,6 +228,9 @@ func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (o
 			r.of(name).Pending = n
 		}
 	}
+	if held > 0 && r.req.GetSpec() != "" {
+		held = r.shard.CountHeld(r.req.GetNamespace(), r.req.GetSpec())
+	}
 	if held > 0 {
 		r.of("").Held = held
 	}

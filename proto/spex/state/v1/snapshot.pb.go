@@ -79,6 +79,9 @@ func (ModelRecord_Set) EnumDescriptor() ([]byte, []int) {
 
 // Record is one length-prefixed element of a snapshot. Records have a fixed order, so
 // that equal states give equal bytes.
+//
+// The backup commands of earlier releases hash InstanceRecord and HistoryRecord with the fields that they do not know at the end.
+// So in these messages, and in all that they contain, a new field needs a higher number than all released fields.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -3144,10 +3147,12 @@ type LostStepRecord struct {
 	// From the state that the instance was in, if there was one, to the state that the step named, if any.
 	Transition *v1.Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
 	// Unix nanoseconds: when the step arrived, when it happened, and when it was lost.
-	Time          int64         `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
-	EventTime     int64         `protobuf:"varint,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	LostTime      int64         `protobuf:"varint,5,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
-	Reason        v1.LossReason `protobuf:"varint,6,opt,name=reason,proto3,enum=spex.types.v1.LossReason" json:"reason,omitempty"`
+	Time      int64         `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime int64         `protobuf:"varint,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	LostTime  int64         `protobuf:"varint,5,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
+	Reason    v1.LossReason `protobuf:"varint,6,opt,name=reason,proto3,enum=spex.types.v1.LossReason" json:"reason,omitempty"`
+	// If the identifier had never had an instance: the specifications that the step may have been meant for; none means all.
+	Specs         []string `protobuf:"bytes,11,rep,name=specs,proto3" json:"specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3222,6 +3227,13 @@ func (x *LostStepRecord) GetReason() v1.LossReason {
 		return x.Reason
 	}
 	return v1.LossReason(0)
+}
+
+func (x *LostStepRecord) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
 }
 
 // RunViolationRecord has the data that explains a violation at any later time.
@@ -5109,7 +5121,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"reportedBy\x12\x16\n" +
 	"\x06within\x18\x02 \x01(\x03R\x06within\x12\x10\n" +
 	"\x03due\x18\x03 \x01(\x03R\x03due\x12\x1b\n" +
-	"\tevent_due\x18\x04 \x01(\x03R\beventDue\"\xed\x01\n" +
+	"\tevent_due\x18\x04 \x01(\x03R\beventDue\"\x83\x02\n" +
 	"\x0eLostStepRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
@@ -5120,7 +5132,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\x04 \x01(\x03R\teventTime\x12\x1b\n" +
 	"\tlost_time\x18\x05 \x01(\x03R\blostTime\x121\n" +
-	"\x06reason\x18\x06 \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\"\xa9\x02\n" +
+	"\x06reason\x18\x06 \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12\x14\n" +
+	"\x05specs\x18\v \x03(\tR\x05specs\"\xa9\x02\n" +
 	"\x12RunViolationRecord\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
