@@ -40,7 +40,7 @@ func Verify(ctx context.Context, s Store, name string, progress Progress) (*Mani
 	if err != nil {
 		return nil, err
 	}
-	var seen tally
+	var seen anyTally
 	for _, f := range m.Files {
 		err := openFile(ctx, s, name, f, progress, func(r io.Reader) error {
 			if f.Shard == 0 {
@@ -56,7 +56,7 @@ func Verify(ctx context.Context, s Store, name string, progress Progress) (*Mani
 	if err := slots.checkBackup(s, name); err != nil {
 		return nil, err
 	}
-	if seen.digest != m.Digest || seen.instances != m.Instances {
+	if !seen.fits(m) {
 		return nil, fmt.Errorf("%s has %d instances with the digest %s, but its manifest names %d with %s", s.String(name), seen.instances, seen.digest, m.Instances, m.Digest)
 	}
 	return m, nil

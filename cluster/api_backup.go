@@ -32,7 +32,8 @@ func (n *Node) ReadState(ctx context.Context, req *spexv1.ReadStateRequest, send
 		if err := n.catalog.refresh(ctx); err != nil {
 			return err
 		}
-		return states.Write(catalog, send)
+		read := func(_ uint32, send func([]byte) error) error { return states.Write(catalog, send) }
+		return shardparts.Send(id, read, send)
 	}
 	// A scheduled backup gets nothing. A restore that is under way reads the shards to compare them with its backup.
 	if n.AwaitsRestore() && catalog.CheckLoaded() == nil {
@@ -40,7 +41,7 @@ func (n *Node) ReadState(ctx context.Context, req *spexv1.ReadStateRequest, send
 	}
 	read := func(id uint32, send func([]byte) error) error { return n.readShard(ctx, id, send) }
 	if req.GetOwnSlots() {
-		return read(id, send)
+		return shardparts.Send(id, read, send)
 	}
 	if _, err := n.placementOf(ctx, id); err != nil {
 		return err

@@ -52,7 +52,7 @@ func Empty(restore *statev1.Restore, send func([]byte) error) error {
 	return err
 }
 
-// copy adds the records of a shard to out, and returns its header.
+// copy adds the records of a shard to out, the later kinds with a carrier, and returns its header. That is nil for the catalog.
 func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.ShardHeader, err error) {
 	r, w := io.Pipe()
 	var unsent, damaged error
@@ -62,12 +62,12 @@ func (read Read) copy(shard uint32, out *snapshot.Writer) (header *statev1.Shard
 	copying.Go(func() {
 		defer r.Close() // after a panic of this goroutine
 		damaged = snapshot.Read(r, func(raw []byte) error {
-			if header == nil {
+			if header == nil && shard != 0 {
 				if err := snapshot.Decode(raw, func(r *statev1.Record) error { header = r.GetShardHeader(); return nil }); err != nil {
 					return err
 				}
 			}
-			unsent = out.Record(raw)
+			unsent = out.Record(carried(raw))
 			return unsent
 		})
 		_ = r.CloseWithError(damaged)
