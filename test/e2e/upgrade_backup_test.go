@@ -39,7 +39,8 @@ func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
 	want := laterRecords(s)
 	for _, old := range released {
 		t.Run(filepath.Base(old), func(t *testing.T) {
-			if r := startCommand(t, old, os.Environ(), "backup", "create", "--help").wait(); !strings.Contains(r.stdout, "--keep") {
+			help := startCommand(t, old, os.Environ(), "--help").wait()
+			if help.code == 0 && !strings.Contains(help.stdout, "backup") {
 				t.Skip("nothing to test: the release has no backups")
 			}
 			target := t.TempDir()
