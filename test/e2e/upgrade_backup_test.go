@@ -144,7 +144,7 @@ func checkBackupForARollback(t *testing.T, old string) {
 	s.start(nd)
 	s.awaitReady(nd, time.Minute)
 	c := s.dial()
-	version, err := c.Version(t.Context())
+	status, err := c.Status(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func checkBackupForARollback(t *testing.T, old string) {
 	if _, err := c.Init(t.Context(), "bell", "erased"); err != nil {
 		t.Fatal(err)
 	}
-	if version.GetFeatureLevel() >= feature.Erasure { // it leaves a kind of record that needs a carrier
+	if status.GetFeatureLevel() >= feature.Erasure { // it leaves a kind of record that needs a carrier
 		if _, err := c.Erase(t.Context(), client.EraseFilter{IDs: []string{"erased"}}); err != nil {
 			t.Fatal(err)
 		}
