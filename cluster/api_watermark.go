@@ -21,6 +21,10 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 	if err := n.catalog.needLevel(ctx, feature.EventTime, "a watermark"); err != nil {
 		return nil, err
 	}
+	// An old catalog would say that the source has no watermark, and a release would leave it in place.
+	if err := n.catalog.refresh(ctx); err != nil {
+		return nil, err
+	}
 	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
 	cmd, resp := &statev1.SetWatermarks{}, &spexv1.SetWatermarkResponse{}
 	for _, name := range req.GetSpecs() {

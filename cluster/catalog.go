@@ -25,10 +25,13 @@ type catalog struct {
 	group   group
 	// changes fires after every applied entry.
 	changes signal.Broadcast
+	lease   *catalogLease
 }
 
 func newCatalog(n *Node) *catalog {
-	return &catalog{node: n, machine: fsm.NewCatalog()}
+	c := &catalog{node: n, machine: fsm.NewCatalog()}
+	c.lease = &catalogLease{refresh: c.refresh}
+	return c
 }
 
 func (c *catalog) open() (err error) {

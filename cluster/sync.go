@@ -28,7 +28,7 @@ const (
 func (r *replica) follower() *models.Follower {
 	return &models.Follower{
 		ID: r.id, Machine: r.machine, Catalog: r.node.catalog.machine, Principal: shard.SyncPrincipal,
-		Propose: r.propose, Report: r.reportToCatalog,
+		Propose: r.propose, Report: r.reportToCatalog, CatchUp: r.node.catalog.lease.CatchUp,
 		Now: func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
 		Upload: func(ctx context.Context, cmds []*statev1.Command) error {
 			// The largest payloads are a hundred times as large as an entry, so they get more time.

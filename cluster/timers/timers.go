@@ -3,7 +3,9 @@ package timers
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +56,16 @@ type Config struct {
 	Reliable func() bool
 	// Before is called before each proposal; test-only, may be nil.
 	Before func([]fsm.Due)
+	// Watermarks is the copy of the watermarks that Due reads. It is nil if Due reads the original.
+	Watermarks Copy
+}
+
+// Copy is a copy of the catalog, which may be behind. A watermark that it lacks holds no deadline back.
+type Copy interface {
+	// Current reports whether the copy has caught up a moment ago.
+	Current() bool
+	// CatchUp returns once the copy has everything that was acknowledged before the call.
+	CatchUp(context.Context) error
 }
 
 // New returns the timers of a shard.
@@ -86,6 +98,24 @@ func (t *Timers) Run(ctx context.Context) {
 	}
 }
 
+// dueBehindWatermarks is Due, but lists no timeout and no prune by watermarks that may be old.
+func (t *Timers) dueBehindWatermarks(ctx context.Context, now time.Time) (due []fsm.Due, next time.Time) {
+	current := t.Watermarks == nil || t.Watermarks.Current()
+	due, next = t.Due(now, timerBatch)
+	needsWatermarks := func(d fsm.Due) bool { return !d.Held }
+	if current || !slices.ContainsFunc(due, needsWatermarks) {
+		return due, next
+	}
+	err := t.Watermarks.CatchUp(ctx)
+	if err == nil {
+		return t.Due(now, timerBatch)
+	}
+	if ctx.Err() == nil {
+		t.Failed(fmt.Errorf("read the watermarks from the catalog: %w", err))
+	}
+	return slices.DeleteFunc(due, needsWatermarks), time.Time{}
+}
+
 // ProposeDue proposes all that is due and returns how long to sleep after it.
 func (t *Timers) ProposeDue(ctx context.Context) time.Duration {
 	for ctx.Err() == nil {
@@ -95,7 +125,7 @@ func (t *Timers) ProposeDue(ctx context.Context) time.Duration {
 		// Until the next deadline is known, an applied entry with any deadline wakes the timers.
 		t.next.Store(math.MaxInt64)
 		now := t.Now()
-		due, next := t.Due(now, timerBatch)
+		due, next := t.dueBehindWatermarks(ctx, now)
 		if len(due) == 0 {
 			if next.IsZero() {
 				return timerCheck

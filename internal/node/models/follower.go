@@ -39,6 +39,8 @@ type Follower struct {
 	Propose, Upload func(ctx context.Context, cmds []*statev1.Command) error
 	// Report has the catalog apply a report of the shard.
 	Report func(ctx context.Context, report *statev1.ReportShard) error
+	// CatchUp returns once Catalog has everything that was acknowledged before the call. It is nil if Catalog is never behind.
+	CatchUp func(ctx context.Context) error
 }
 
 // SendOutbox sends the oldest items of the outbox to the catalog. The items stay in the
@@ -69,11 +71,26 @@ func (r *Follower) SendOutbox(ctx context.Context) (more bool, err error) {
 // FollowCatalog brings the shard up to date with the catalog: its settings, and the
 // versions and modes of its models.
 func (r *Follower) FollowCatalog(ctx context.Context, models []fsm.ModelStatus) error {
-	var modes []*statev1.Command
-	if cluster := r.Catalog.Cluster(); cluster.ID != "" && !r.Machine.Follows(cluster.Settings) {
-		modes = append(modes, &statev1.Command{Principal: r.Principal, Kind: &statev1.Command_SetRetention{SetRetention: cluster.Settings.Retention()}})
+	modes, err := r.newSettings(ctx)
+	return errors.Join(err, r.follow(ctx, models, modes))
+}
+
+// newSettings returns the command that gives the shard the settings of the cluster, or none if the shard has them. Settings have
+// no revision, so the catalog must catch up first: by older settings, the shard would drop request ids and reports for good.
+func (r *Follower) newSettings(ctx context.Context) ([]*statev1.Command, error) {
+	if cluster := r.Catalog.Cluster(); cluster.ID == "" || r.Machine.Follows(cluster.Settings) {
+		return nil, nil
 	}
-	return r.follow(ctx, models, modes)
+	if r.CatchUp != nil {
+		if err := r.CatchUp(ctx); err != nil {
+			return nil, fmt.Errorf("read the settings from the catalog: %w", err)
+		}
+	}
+	settings := r.Catalog.Cluster().Settings
+	if r.Machine.Follows(settings) {
+		return nil, nil
+	}
+	return []*statev1.Command{{Principal: r.Principal, Kind: &statev1.Command_SetRetention{SetRetention: settings.Retention()}}}, nil
 }
 
 // FollowModels is FollowCatalog without the settings.
