@@ -44,7 +44,7 @@ func (n *Node) deviationService() deviations.Service {
 		refreshing.Wait()
 		return got
 	}
-	return deviations.Service{Catalog: n.catalog.machine, Now: n.cfg.Now, Ask: ask, Propose: n.catalog.propose}
+	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Propose: n.catalog.propose}
 }
 
 // ListDeviations returns what is wrong in a namespace, and what was not checked. It lists a shard that does not respond among the failures.

@@ -106,7 +106,7 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 	if _, err := r.catchUp(ctx, to); err != nil {
 		return nil, err
 	}
-	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: r.node.queries, Now: r.node.cfg.Now()}
+	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: r.node.queries, Now: r.node.clock.Now()}
 	page, err := planner.Plan(to, req.GetWhere(), req.GetPageToken())
 	if err != nil {
 		return nil, err

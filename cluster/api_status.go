@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
@@ -39,7 +40,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	cluster := n.catalog.machine.Cluster()
 	resp := &spexv1.GetStatusResponse{
 		ClusterId: cluster.ID, ClusterName: cluster.Name, NodeId: n.cfg.Self.GetId(), FeatureLevel: cluster.FeatureLevel, ReplicasAsked: cluster.Replicas,
-		PlacementPaused: n.catalog.machine.Placing().Paused, AwaitingRestore: n.AwaitsRestore(),
+		PlacementPaused: n.catalog.machine.Placing().Paused, AwaitingRestore: n.AwaitsRestore(), Time: timestamppb.New(n.clock.Now()),
 	}
 	gossip := map[string]string{}
 	for _, m := range n.cfg.Members() {

@@ -62,7 +62,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 	defer cancel()
 	trial.Judge, trial.Stop = trialJudge(catalog.Cluster()), func() bool { return late.Err() != nil }
 	resp := &spexv1.TrySpecificationResponse{ModelMode: trial.Mode}
-	resp.NextPageToken, err = trial.Run(r.machine, req.GetAfter(), int(req.GetLimit()), r.node.cfg.Now(), func(t fsm.Tried) bool {
+	resp.NextPageToken, err = trial.Run(r.machine, req.GetAfter(), int(req.GetLimit()), r.node.clock.Now(), func(t fsm.Tried) bool {
 		protocol.AddTrial(resp, triedPage(t))
 		return early.Err() == nil
 	})

@@ -58,7 +58,8 @@ type NodeConfig struct {
 	// AwaitRestore makes the node UNAVAILABLE to programs until a restore has completed. It has no effect in a cluster
 	// that has ever had a specification.
 	AwaitRestore bool
-	// Now is the clock; the default is time.Now.
+	// Now is the clock of this machine; the default is time.Now. The node only compares it with the clocks of its peers: all else
+	// uses the cluster's clock, Node.Now.
 	Now func() time.Time
 	// Space configures how the node watches the free space on its disk.
 	Space diskspace.Config

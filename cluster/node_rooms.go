@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/route"
@@ -20,12 +21,20 @@ func (n *Node) newClock() *clock.Clock {
 	return clock.New(clock.Node{
 		Wall: n.cfg.Now, Log: n.log,
 		Peers: func() (list []string, known bool) {
+			if n.ClusterID() == "" { // the catalog's first entries need the right time too
+				for _, m := range n.cfg.Members() {
+					if m.Status == gossip.StatusAlive && m.ID != n.cfg.Self.GetId() {
+						list = append(list, m.ID)
+					}
+				}
+				return list, len(list) > 0
+			}
 			for _, node := range n.catalog.machine.Nodes() {
 				if id := node.GetId(); id != n.cfg.Self.GetId() {
 					list = append(list, id)
 				}
 			}
-			return list, n.ClusterID() != ""
+			return list, true
 		},
 		Ask: func(ctx context.Context, node string) (time.Time, error) {
 			resp, err := n.cfg.Peers.Status(ctx, node, &peerv1.StatusRequest{TimeOnly: true})

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/filesys"
@@ -48,6 +49,16 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		resp.Groups = append(resp.Groups, groupStatus(n.catalog.group, fsm.Stats{}))
 	}
 	replicas, refused := n.replicas.list()
+	ahead := n.clock.LogAhead(n.catalog.machine.Time())
+	for id, r := range replicas {
+		if asked(id) {
+			ahead = max(ahead, n.clock.LogAhead(r.machine.Time()))
+		}
+	}
+	if ahead > 0 {
+		resp.LogAheadNanos = int64(ahead)
+		resp.Alarms = append(resp.Alarms, clock.LogAlarm(ahead))
+	}
 	for id, err := range refused {
 		if asked(id) {
 			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: survey.StateRefused, Error: describeFailure(err)})

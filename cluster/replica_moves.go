@@ -78,9 +78,9 @@ func (set *replicaSet) catalogCurrent(ctx context.Context) bool {
 func (set *replicaSet) openPlaced(since map[uint32]time.Time) (forming bool) {
 	waited := func(id uint32) time.Duration {
 		if since[id].IsZero() {
-			since[id] = set.node.cfg.Now()
+			since[id] = time.Now()
 		}
-		return set.node.cfg.Now().Sub(since[id])
+		return time.Since(since[id])
 	}
 	for _, p := range set.node.catalog.machine.Placements() {
 		if !slices.Contains(p.GetReplicas(), set.node.cfg.Self.GetId()) {

@@ -22,7 +22,7 @@ func (r *replica) prepareRead(ctx context.Context, c spexv1.Consistency, minInde
 	info := &spexv1.ReadInfo{Shard: r.id, NodeId: r.node.cfg.Self.GetId()}
 	if c == spexv1.Consistency_CONSISTENCY_STALE {
 		if _, leading := r.group.Leading(); !leading {
-			info.AgeNanos = age(r.node.cfg.Now(), r.group.Status().LastContact)
+			info.AgeNanos = age(r.group.Status().LastContact)
 		}
 		if r.machine.Applied() == 0 && r.node.catalog.machine.Origin(r.id) != nil { // it waits for a copy
 			return nil, r.behindSplit()
@@ -87,16 +87,16 @@ func (r *replica) whileOwned(ctx context.Context, key fsm.Key) (_ context.Contex
 }
 
 // age returns how long ago a replica last heard from its leader, in nanoseconds.
-func age(now, contact time.Time) int64 {
+func age(contact time.Time) int64 {
 	if contact.IsZero() {
 		return int64(time.Duration(1<<63 - 1))
 	}
-	return max(0, int64(now.Sub(contact)))
+	return max(0, int64(time.Since(contact)))
 }
 
 // reader answers reads from this replica, once prepareRead has made it fresh enough.
 func (r *replica) reader(ctx context.Context, namespace string) *api.Reader {
-	return &api.Reader{ID: r.id, Machine: r.machine, Queries: r.node.queries, Specs: callctx.LimitsFrom(ctx).In(namespace), Now: r.node.cfg.Now}
+	return &api.Reader{ID: r.id, Machine: r.machine, Queries: r.node.queries, Specs: callctx.LimitsFrom(ctx).In(namespace), Now: r.node.clock.Now}
 }
 
 func (r *replica) serveGet(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error) {
@@ -143,7 +143,7 @@ func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviation
 	if _, err := r.prepareRead(ctx, req.GetConsistency(), 0); err != nil {
 		return nil, err
 	}
-	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, r.node.cfg.Now())
+	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, r.node.clock.Now())
 	boundDeviations(resp)
 	return resp, nil
 }

@@ -18,7 +18,9 @@ func (r *replica) newTimers() *timers.Timers {
 			return r.machine.DueBehind(now, limit, r.node.catalog.machine.Horizon())
 		},
 		Now:     func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
-		Propose: r.proposeDeadlines, Reliable: r.node.clock.Reliable,
+		Propose: r.proposeDeadlines, Watermarks: r.node.catalog.lease,
+		// By the time of a log that is ahead, deadlines would pass that have not.
+		Reliable: func() bool { return r.node.clock.Reliable() && r.node.clock.LogAhead(r.machine.Time()) == 0 },
 		Failed: func(err error) {
 			r.log.Warn("could not record timeouts and prunes; the node will try again", "error", err)
 		},

@@ -59,7 +59,7 @@ type finder struct {
 }
 
 func (s *Selection) finder(m *fsm.Shard, now time.Time, o order) *finder {
-	f := &finder{Selection: s, machine: m, order: o, now: later(now, m.Time())}
+	f := &finder{Selection: s, machine: m, order: o, now: now}
 	if s.Where != nil {
 		f.needs = s.Where.needs
 	}

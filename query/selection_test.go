@@ -138,9 +138,9 @@ func TestSelections(t *testing.T) {
 		})
 	}
 
-	t.Run("a clock that is behind the log", func(t *testing.T) {
+	t.Run("a log that is ahead of the clock ages nothing", func(t *testing.T) {
 		s := selecting(t, `age == duration("0s")`)
-		if p, err := s.Examine(m.Shard, begun, "", 10, never); err != nil || strings.Join(ids(p), " ") != "b c" {
+		if p, err := s.Examine(m.Shard, begun, "", 10, never); err != nil || strings.Join(ids(p), " ") != "a b c" {
 			t.Errorf("got %v, %v", ids(p), err)
 		}
 	})

@@ -13,12 +13,7 @@ import (
 // newNotifier returns what tells the receiver of Config.Notify.
 func (s *Server) newNotifier() *webhook.Sender {
 	cfg := s.cfg.Notify
-	cfg.Now = func() time.Time {
-		if node := s.Node(); node != nil {
-			return node.Now()
-		}
-		return time.Now()
-	}
+	cfg.Now = s.clusterTime
 	cfg.Decisions = decisions{s}
 	return webhook.New(cfg, webhook.Identity{ClusterName: s.cfg.ClusterName, NodeName: s.cfg.Name}, s.log)
 }

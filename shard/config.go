@@ -150,6 +150,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Now is the clock that stamps entries. The default is time.Now.
 	Now func() time.Time
+	// BeforeLead is called before a new leader stamps its first entry, so that the owner can check Now. The group has no leader
+	// that serves until BeforeLead returns. It may be nil.
+	BeforeLead func(context.Context)
 	// FeatureLevel is the feature level that a replica needs to apply the entries which
 	// this node proposes. Group.SetFeatureLevel changes it for later entries.
 	FeatureLevel uint32

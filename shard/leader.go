@@ -152,6 +152,9 @@ func (g *Group) needsLead() bool {
 
 // proposeLead commits and applies the command Lead for the present term.
 func (g *Group) proposeLead() error {
+	if g.cfg.BeforeLead != nil {
+		g.cfg.BeforeLead(g.ctx)
+	}
 	term, level := g.raft.CurrentTerm(), g.featureLevel.Load()
 	lead := &statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{Term: term, NodeId: g.cfg.NodeID}}}
 	data, err := proto.Marshal(lead)

@@ -74,6 +74,8 @@ type Config struct {
 	AdminTokens string
 	Holders     Holders
 	Logger      *slog.Logger
+	// Now is the cluster's clock, by which tokens expire; nil means time.Now.
+	Now func() time.Time
 }
 
 // Guard identifies callers. It is safe for concurrent use. The zero value and nil admit everybody.
@@ -97,6 +99,9 @@ type Guard struct {
 func New(cfg Config) (*Guard, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
 	}
 	g := &Guard{cfg: cfg, refreshing: make(chan struct{}, 1), held: map[*Caller]struct{}{}}
 	g.refusals.log = cfg.Logger
@@ -167,7 +172,7 @@ func (g *Guard) find(p proof) (auth.Holder, error) {
 	switch {
 	case !ok || h.Hash != nil && !p.token.Hash.Equal(h.Hash):
 		return auth.Holder{}, errUnknown
-	case h.Expired(time.Now()):
+	case !h.ExpiresAt.IsZero() && h.Expired(g.cfg.Now()): // most calls need not read the clock
 		return h, fmt.Errorf("%s expired at %s: ask an admin for a new token, and write it into the file of SPEX_TOKEN_FILE", describe(h), h.ExpiresAt.UTC().Format(time.RFC3339))
 	}
 	return h, nil

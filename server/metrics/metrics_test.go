@@ -39,6 +39,7 @@ func leadingNode() Node {
 				Space:            &typesv1.Space{Level: typesv1.SpaceLevel_SPACE_LEVEL_LOW, FreeBytes: 10, TotalBytes: 100},
 				Memory:           &typesv1.Memory{Level: typesv1.MemoryLevel_MEMORY_LEVEL_STOP, FreeBytes: 5, TotalBytes: 50},
 				ClockOffsetNanos: &offset,
+				LogAheadNanos:    int64(time.Hour),
 				TimeUnixNano:     time.Unix(100, 0).UnixNano(),
 				Notifications:    &typesv1.Notifications{Sending: true, Waiting: 2, WaitingSince: timestamppb.New(time.Unix(40, 0)), Delivered: 5, FailedAttempts: 3},
 			}
@@ -97,6 +98,9 @@ spex_group_lag_entries{group="2"} 0
 # HELP spex_instances Instances of the shard. Only the leader reports them.
 # TYPE spex_instances gauge
 spex_instances{group="1"} 7
+# HELP spex_log_time_ahead_seconds How far the time in the Raft logs of this node is ahead of the cluster's clock; 0 up to 30 seconds.
+# TYPE spex_log_time_ahead_seconds gauge
+spex_log_time_ahead_seconds 3600
 # HELP spex_memory_level 0: enough memory, 1: low, 2: new instances are refused, 3: steps too.
 # TYPE spex_memory_level gauge
 spex_memory_level 2
@@ -118,7 +122,7 @@ spex_log_sync_seconds_sum 0.0014
 spex_log_sync_seconds_count 2
 `
 	if err := testutil.CollectAndCompare(c, strings.NewReader(want), "spex_backup_last_success_timestamp_seconds", "spex_certificate_expiry_timestamp_seconds", "spex_clock_offset_seconds", "spex_deviations", "spex_disk_level",
-		"spex_group_halted", "spex_group_has_leader", "spex_group_lag_entries", "spex_instances", "spex_memory_level", "spex_notifications_delay_seconds", "spex_notifications_delivered_total", "spex_notifications_waiting", "spex_log_sync_seconds"); err != nil {
+		"spex_group_halted", "spex_group_has_leader", "spex_group_lag_entries", "spex_instances", "spex_log_time_ahead_seconds", "spex_memory_level", "spex_notifications_delay_seconds", "spex_notifications_delivered_total", "spex_notifications_waiting", "spex_log_sync_seconds"); err != nil {
 		t.Error(err)
 	}
 	problems, err := testutil.CollectAndLint(c)

@@ -81,6 +81,7 @@ var (
 	memLevel  = describe("memory_level", "0: enough memory, 1: low, 2: new instances are refused, 3: steps too.")
 	syncs     = describe("log_sync_seconds", "Latency of the fsync of the Raft log.")
 	clock     = describe("clock_offset_seconds", "How far the clock of this node is ahead of the median of the others.")
+	logAhead  = describe("log_time_ahead_seconds", "How far the time in the Raft logs of this node is ahead of the cluster's clock; 0 up to 30 seconds.")
 
 	certificates = describe("certificate_expiry_timestamp_seconds", "When the first of the certificates in use expires. The label says who connects: clients or nodes.", "callers")
 
@@ -97,7 +98,7 @@ var (
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
-		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
+		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, logAhead, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
 		deviationsByState, deviationsFailing, blindSpots,
 		steps, timeouts, withdrawn, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
 		out <- d
@@ -163,6 +164,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	if s.ClockOffsetNanos != nil {
 		gauge(clock, float64(s.GetClockOffsetNanos())/1e9)
 	}
+	gauge(logAhead, float64(s.GetLogAheadNanos())/1e9)
 	if n := s.GetNotifications(); n != nil {
 		c.notifications(out, n, time.Unix(0, s.GetTimeUnixNano()))
 	}

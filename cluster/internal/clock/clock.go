@@ -169,6 +169,8 @@ func (c *Clock) nextPeers() (list []string, known bool) {
 	if len(all) <= clockPeers {
 		return all, known
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for range clockPeers {
 		list = append(list, all[c.turn%len(all)])
 		c.turn++
@@ -176,8 +178,19 @@ func (c *Clock) nextPeers() (list []string, known bool) {
 	return list, known
 }
 
+// MeasureOnce is Measure, unless a measurement has had a result. A node that has just started calls it when it is elected: its
+// peers respond by then, and a single entry with the time of a wrong clock would set the log forward for good.
+func (c *Clock) MeasureOnce(ctx context.Context) {
+	c.mu.Lock()
+	measured := c.measured
+	c.mu.Unlock()
+	if !measured {
+		c.Measure(ctx)
+	}
+}
+
 // Measure asks peers for their time and applies the result. It returns true if a peer
-// answered, or if the node has no peers. Only one goroutine may call it.
+// answered, or if the node has no peers.
 func (c *Clock) Measure(ctx context.Context) bool {
 	peers, known := c.nextPeers()
 	if !known {

@@ -204,3 +204,17 @@ func TestManyPeersAreAskedInTurn(t *testing.T) {
 		t.Errorf("%d of %d peers were asked", len(asked), len(peers))
 	}
 }
+
+// A node starts with a wrong clock while its peers are down. They are back when it is elected.
+func TestMeasureOnce(t *testing.T) {
+	l := newClockLab("b", "c")
+	l.ahead[""], l.down["b"], l.down["c"] = time.Hour, true, true
+	l.Measure(t.Context())
+	clear(l.down)
+	l.MeasureOnce(t.Context())
+	l.want(t, "the first election", false, 0)
+
+	l.ahead["b"], l.ahead["c"] = time.Hour, time.Hour
+	l.MeasureOnce(t.Context())
+	l.want(t, "a later election asks nobody", false, 0)
+}

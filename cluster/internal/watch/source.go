@@ -30,7 +30,6 @@ const (
 // Source reads the reports of a replica on this node, of a shard or of the catalog.
 type Source struct {
 	ID      uint32
-	Now     func() time.Time
 	Status  func() shard.Status
 	Machine interface {
 		Reports(after uint64, filter fsm.ReportFilter, limit int) fsm.ReportPage
@@ -98,7 +97,7 @@ func (r *Source) believable() error {
 		e.Shard = r.ID
 		return e
 	}
-	if !st.Leading && r.Now().Sub(st.LastContact) > watchFresh {
+	if !st.Leading && time.Since(st.LastContact) > watchFresh {
 		e := fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "the replica of group %d on this node has no contact with a leader", r.ID)
 		e.Shard = r.ID
 		return e

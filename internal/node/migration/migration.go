@@ -55,7 +55,7 @@ type Planner struct {
 	Catalog *fsm.Catalog
 	Shard   *fsm.Shard
 	Queries *query.Cache
-	// Now is the time against which expressions measure ages, unless that of the shard is later.
+	// Now is the time against which expressions measure ages.
 	Now time.Time
 }
 
@@ -87,7 +87,6 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 	for _, c := range list {
 		found[c.Key.ID] = c
 	}
-	now := slices.MaxFunc([]time.Time{p.Now, p.Shard.Time()}, time.Time.Compare)
 	var plan []fsm.Move
 	var moving []*statev1.MigratedInstance
 	var spent uint64
@@ -105,7 +104,7 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 			continue
 		}
 		if m.From != page.to.Version {
-			matches, cost, err := e.Match(query.InstanceOf(c, now))
+			matches, cost, err := e.Match(query.InstanceOf(c, p.Now))
 			switch spent += cost; {
 			case errors.Is(err, query.ErrCost):
 				return fmt.Errorf("%w (at the instance %q)", err, m.ID)

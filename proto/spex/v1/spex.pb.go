@@ -9122,6 +9122,8 @@ type GetStatusResponse struct {
 	Shards        []*ShardStatus `protobuf:"bytes,6,rep,name=shards,proto3" json:"shards,omitempty"`
 	FeatureLevel  uint32         `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	ReplicasAsked uint32         `protobuf:"varint,8,opt,name=replicas_asked,json=replicasAsked,proto3" json:"replicas_asked,omitempty"`
+	// The cluster's clock, as the node that answered knows it. Absent from an earlier release.
+	Time *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=time,proto3" json:"time,omitempty"`
 	// Whether an operator has paused the placement of replicas.
 	PlacementPaused bool `protobuf:"varint,120,opt,name=placement_paused,json=placementPaused,proto3" json:"placement_paused,omitempty"`
 	// The node was started with --await-restore, and refuses programs until a restore has completed.
@@ -9220,6 +9222,13 @@ func (x *GetStatusResponse) GetReplicasAsked() uint32 {
 		return x.ReplicasAsked
 	}
 	return 0
+}
+
+func (x *GetStatusResponse) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
 }
 
 func (x *GetStatusResponse) GetPlacementPaused() bool {
@@ -11584,7 +11593,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bawaiting\x18\b \x01(\x04R\bawaiting\x120\n" +
 	"\x11failure_tolerance\x18x \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01\x12\x1c\n" +
 	"\tno_leader\x18\xaa\x06 \x01(\tR\bnoLeaderB\x14\n" +
-	"\x12_failure_tolerance\"\xa7\x04\n" +
+	"\x12_failure_tolerance\"\xd7\x04\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -11594,7 +11603,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\acatalog\x18\x05 \x01(\v2\x14.spex.v1.ShardStatusR\acatalog\x12,\n" +
 	"\x06shards\x18\x06 \x03(\v2\x14.spex.v1.ShardStatusR\x06shards\x12#\n" +
 	"\rfeature_level\x18\a \x01(\rR\ffeatureLevel\x12%\n" +
-	"\x0ereplicas_asked\x18\b \x01(\rR\rreplicasAsked\x12)\n" +
+	"\x0ereplicas_asked\x18\b \x01(\rR\rreplicasAsked\x12.\n" +
+	"\x04time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12)\n" +
 	"\x10placement_paused\x18x \x01(\bR\x0fplacementPaused\x12*\n" +
 	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\x121\n" +
 	"\n" +
@@ -12184,98 +12194,99 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	93,  // 199: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
 	95,  // 200: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
 	95,  // 201: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	97,  // 202: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	98,  // 203: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	148, // 204: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	101, // 205: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	101, // 206: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	148, // 207: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	101, // 208: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 209: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	148, // 210: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	106, // 211: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	106, // 212: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	106, // 213: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	107, // 214: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	98,  // 215: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 216: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	148, // 217: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	120, // 218: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 219: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 220: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 221: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 222: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 223: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 224: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 225: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 226: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 227: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 228: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 229: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 230: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 231: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 232: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 233: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 234: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 235: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 236: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 237: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 238: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 239: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 240: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 241: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 242: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	83,  // 243: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	92,  // 244: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	99,  // 245: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	102, // 246: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	104, // 247: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	108, // 248: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	110, // 249: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	112, // 250: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	114, // 251: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	116, // 252: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	118, // 253: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 254: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 255: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 256: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 257: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 258: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 259: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 260: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 261: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 262: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 263: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 264: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 265: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 266: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 267: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 268: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 269: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 270: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 271: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 272: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 273: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	88,  // 274: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 275: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 276: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 277: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	87,  // 278: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	96,  // 279: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	100, // 280: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	103, // 281: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	105, // 282: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	109, // 283: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	111, // 284: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	113, // 285: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	115, // 286: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	117, // 287: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	119, // 288: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	254, // [254:289] is the sub-list for method output_type
-	219, // [219:254] is the sub-list for method input_type
-	219, // [219:219] is the sub-list for extension type_name
-	219, // [219:219] is the sub-list for extension extendee
-	0,   // [0:219] is the sub-list for field type_name
+	130, // 202: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	97,  // 203: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	98,  // 204: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	148, // 205: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	101, // 206: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	101, // 207: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	148, // 208: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	101, // 209: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 210: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	148, // 211: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	106, // 212: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	106, // 213: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	106, // 214: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	107, // 215: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	98,  // 216: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 217: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	148, // 218: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	120, // 219: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 220: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 221: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 222: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 223: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 224: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 225: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 226: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 227: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 228: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 229: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 230: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 231: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 232: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 233: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 234: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 235: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 236: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 237: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 238: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 239: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 240: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 241: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 242: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 243: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	83,  // 244: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	92,  // 245: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	99,  // 246: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	102, // 247: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	104, // 248: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	108, // 249: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	110, // 250: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	112, // 251: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	114, // 252: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	116, // 253: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	118, // 254: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 255: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 256: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 257: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 258: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 259: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 260: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 261: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 262: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 263: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 264: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 265: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 266: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 267: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 268: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 269: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 270: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 271: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 272: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 273: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 274: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	88,  // 275: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 276: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 277: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 278: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	87,  // 279: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	96,  // 280: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	100, // 281: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	103, // 282: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	105, // 283: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	109, // 284: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	111, // 285: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	113, // 286: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	115, // 287: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	117, // 288: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	119, // 289: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	255, // [255:290] is the sub-list for method output_type
+	220, // [220:255] is the sub-list for method input_type
+	220, // [220:220] is the sub-list for extension type_name
+	220, // [220:220] is the sub-list for extension extendee
+	0,   // [0:220] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -118,6 +118,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Spex: the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+      - alert: SpexLogTimeAhead
+        expr: max by (cluster, job, namespace) (spex_log_time_ahead_seconds) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: the time in the Raft log is {{ $value | humanizeDuration }} ahead of the clocks, so no deadline passes and writes may fail"
       - alert: SpexReplicaAway
         expr: |
           count by (cluster, job, namespace, group) (spex_group_has_leader == 1)

@@ -1928,10 +1928,12 @@ type StatusResponse struct {
 	TimeUnixNano int64 `protobuf:"varint,110,opt,name=time_unix_nano,json=timeUnixNano,proto3" json:"time_unix_nano,omitempty"`
 	// How far that clock is ahead of the median of its peers' clocks; absent if the node
 	// could not measure.
-	ClockOffsetNanos *int64      `protobuf:"varint,111,opt,name=clock_offset_nanos,json=clockOffsetNanos,proto3,oneof" json:"clock_offset_nanos,omitempty"`
-	Alarms           []string    `protobuf:"bytes,112,rep,name=alarms,proto3" json:"alarms,omitempty"`
-	Space            *v11.Space  `protobuf:"bytes,160,opt,name=space,proto3" json:"space,omitempty"`
-	Memory           *v11.Memory `protobuf:"bytes,161,opt,name=memory,proto3" json:"memory,omitempty"`
+	ClockOffsetNanos *int64   `protobuf:"varint,111,opt,name=clock_offset_nanos,json=clockOffsetNanos,proto3,oneof" json:"clock_offset_nanos,omitempty"`
+	Alarms           []string `protobuf:"bytes,112,rep,name=alarms,proto3" json:"alarms,omitempty"`
+	// How far the latest time in the logs of this node is ahead of the cluster's clock; 0 if it is not.
+	LogAheadNanos int64       `protobuf:"varint,115,opt,name=log_ahead_nanos,json=logAheadNanos,proto3" json:"log_ahead_nanos,omitempty"`
+	Space         *v11.Space  `protobuf:"bytes,160,opt,name=space,proto3" json:"space,omitempty"`
+	Memory        *v11.Memory `protobuf:"bytes,161,opt,name=memory,proto3" json:"memory,omitempty"`
 	// Why the node serves no clients: it starts or stops. Empty once it serves.
 	NotReady string `protobuf:"bytes,190,opt,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
 	// Set while the node stops.
@@ -2037,6 +2039,13 @@ func (x *StatusResponse) GetAlarms() []string {
 		return x.Alarms
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetLogAheadNanos() int64 {
+	if x != nil {
+		return x.LogAheadNanos
+	}
+	return 0
 }
 
 func (x *StatusResponse) GetSpace() *v11.Space {
@@ -3188,7 +3197,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\x12\x1e\n" +
 	"\n" +
-	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\x8f\x06\n" +
+	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xb7\x06\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12,\n" +
 	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x1e\n" +
@@ -3199,7 +3208,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12$\n" +
 	"\x0etime_unix_nano\x18n \x01(\x03R\ftimeUnixNano\x121\n" +
 	"\x12clock_offset_nanos\x18o \x01(\x03H\x01R\x10clockOffsetNanos\x88\x01\x01\x12\x16\n" +
-	"\x06alarms\x18p \x03(\tR\x06alarms\x12+\n" +
+	"\x06alarms\x18p \x03(\tR\x06alarms\x12&\n" +
+	"\x0flog_ahead_nanos\x18s \x01(\x03R\rlogAheadNanos\x12+\n" +
 	"\x05space\x18\xa0\x01 \x01(\v2\x14.spex.types.v1.SpaceR\x05space\x12.\n" +
 	"\x06memory\x18\xa1\x01 \x01(\v2\x15.spex.types.v1.MemoryR\x06memory\x12\x1c\n" +
 	"\tnot_ready\x18\xbe\x01 \x01(\tR\bnotReady\x12\x1b\n" +

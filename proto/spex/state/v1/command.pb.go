@@ -6225,8 +6225,11 @@ type Restore struct {
 	// As in ShardHeader, the latest of all shards of the backup.
 	ForgottenThrough int64     `protobuf:"varint,6,opt,name=forgotten_through,json=forgottenThrough,proto3" json:"forgotten_through,omitempty"`
 	Settings         *Settings `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If this restore or an earlier one has set the time of the logs back: the latest time that the logs had, unix nanoseconds.
+	// Request ids may carry times up to it. From feature level 10.
+	SetBackFrom   int64 `protobuf:"varint,10,opt,name=set_back_from,json=setBackFrom,proto3" json:"set_back_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Restore) Reset() {
@@ -6306,6 +6309,13 @@ func (x *Restore) GetSettings() *Settings {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *Restore) GetSetBackFrom() int64 {
+	if x != nil {
+		return x.SetBackFrom
+	}
+	return 0
 }
 
 // EndRestore ends the restore with this revision. The catalog ignores it for any other.
@@ -7316,7 +7326,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x1c\n" +
 	"\tnamespace\x18\x05 \x01(\tR\tnamespace\x12\x18\n" +
 	"\asubject\x18\x06 \x01(\tR\asubject\x12\x16\n" +
-	"\x06detail\x18\a \x01(\tR\x06detail\"\xa5\x02\n" +
+	"\x06detail\x18\a \x01(\tR\x06detail\"\xc9\x02\n" +
 	"\aRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x121\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1b.spex.state.v1.RestorePhaseR\x05phase\x12\x16\n" +
@@ -7324,7 +7334,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x04 \x01(\x03R\ftimeUnixNano\x12+\n" +
 	"\x11incarnations_from\x18\x05 \x01(\x04R\x10incarnationsFrom\x12+\n" +
 	"\x11forgotten_through\x18\x06 \x01(\x03R\x10forgottenThrough\x123\n" +
-	"\bsettings\x18\a \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\"@\n" +
+	"\bsettings\x18\a \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\x12\"\n" +
+	"\rset_back_from\x18\n" +
+	" \x01(\x03R\vsetBackFrom\"@\n" +
 	"\n" +
 	"EndRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x16\n" +

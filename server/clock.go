@@ -1,0 +1,11 @@
+package server
+
+import "time"
+
+// clusterTime returns the time of the cluster's clock. Until the node is open, the server has only the clock of its machine.
+func (s *Server) clusterTime() time.Time {
+	if node := s.Node(); node != nil {
+		return node.Now()
+	}
+	return time.Now()
+}
