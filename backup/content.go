@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -33,6 +34,12 @@ type content struct {
 	// ledger adds up those of the shards, and decisions has the states of deviations, and the watermarks and memos of sources.
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
+	// oldLedger has the reports of the shards that had no ledger yet.
+	oldLedger ledger.Ledger
+	// erased has the hashes of the requests that began erased instances, each with the time of its erasure. Every shard must get them.
+	erased map[uint64]int64
+	// reset is nil unless the restore sets the time back.
+	reset *timeReset
 	// loose has the records that one shard must get, whichever: what the catalog had perhaps not received.
 	loose []*statev1.Record
 	// sources has the marks of all shards. Every shard must get them, since identifiers move to other shards.
@@ -42,6 +49,16 @@ type content struct {
 	// bytes is the size of the backup without the reports of the shards, which are not restored.
 	bytes int64
 }
+
+func newContent() *content {
+	return &content{
+		restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
+		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(),
+	}
+}
+
+// errUnknownRecord stops a restore that would leave out a kind of record without a word.
+var errUnknownRecord = errors.New("this release cannot restore such a record: upgrade spex")
 
 type specName struct{ namespace, name string }
 
@@ -80,7 +97,10 @@ type version struct {
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
 	overflow   *statev1.OverflowRecord
-	ruleCounts []*typesv1.RuleCounts
+	// rules is nil unless the restore sets the time back.
+	rules *rules.Set
+	// ruleCounts adds up all shards, and oldRuleCounts those that had no ledger yet.
+	ruleCounts, oldRuleCounts []*typesv1.RuleCounts
 }
 
 func (c *content) version(key *statev1.SpecKey) *version {
@@ -102,10 +122,10 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 	return sha256.Sum256(data)
 }
 
-// readContent reads all files of a backup once, and checks that they have each slot exactly once.
-func readContent(ctx context.Context, s Store, name string, m *Manifest, progress Progress) (*content, error) {
-	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}, sources: map[sourceName]*statev1.SourceRecord{}}
-	c.ledger = ledger.New()
+// readContent reads all files of a backup once, and checks that they have each slot exactly once. reset may be nil.
+func readContent(ctx context.Context, s Store, name string, m *Manifest, reset *timeReset, progress Progress) (*content, error) {
+	c := newContent()
+	c.bytes, c.reset = m.Bytes(), reset
 	slots, err := m.newCover(ctx, s, name)
 	if err != nil {
 		return nil, err
@@ -131,7 +151,13 @@ func readContent(ctx context.Context, s Store, name string, m *Manifest, progres
 	}
 	for _, v := range c.versions {
 		c.complete(v)
-		c.ledger.Complete(v.key.Proto(), v.spec.GetSpecification().GetRules(), v.ruleCounts)
+		if reset != nil {
+			v.rules = rules.New(v.spec.GetSpecification())
+		}
+		c.oldLedger.Complete(v.key.Proto(), v.spec.GetSpecification().GetRules(), v.oldRuleCounts)
+	}
+	for e := range c.oldLedger.All() {
+		c.ledger.Add(*e)
 	}
 	return c, nil
 }
@@ -145,6 +171,11 @@ func (c *content) seen(h *statev1.ShardHeader) {
 	r := c.restore
 	r.TimeUnixNano = max(r.TimeUnixNano, h.GetTimeUnixNano())
 	r.ForgottenThrough = max(r.ForgottenThrough, h.GetForgottenThrough())
+	r.SetBackFrom = max(r.SetBackFrom, h.GetRestore().GetSetBackFrom())
+	if h.GetFeatureLevel() < feature.ResetTime { // the shard has not noted which requests it forgot
+		window := cmp.Or(h.GetRequestWindowNanos(), int64(fsm.DedupeWindow))
+		r.ForgottenThrough = max(r.ForgottenThrough, h.GetTimeUnixNano()-window)
+	}
 	last := h.GetRestore().GetIncarnationsFrom() + h.GetAppliedIndex()
 	r.IncarnationsFrom = max(r.IncarnationsFrom, (last/far+2)*far)
 }
@@ -156,9 +187,12 @@ type shardReader struct {
 	newest  bool // the shard has the newest state of the current version so far
 	// old is set for a shard that had no ledger yet.
 	old bool
+	// foreign is set if the file has the catalog. The check of its slots refuses it.
+	foreign bool
 }
 
 func (b *shardReader) read(rec *statev1.Record) error {
+	b.reset.record(rec)
 	switch kind := rec.GetKind().(type) {
 	case *statev1.Record_ShardHeader:
 		b.seen(kind.ShardHeader)
@@ -171,6 +205,9 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		v := b.version(kind.Spec.GetSpec())
 		b.current, v.overflow = v, deviationsum.Overflow(v.overflow, kind.Spec.GetOverflow())
 		v.ruleCounts = rules.SumAll(v.ruleCounts, kind.Spec.GetRuleCounts())
+		if b.old {
+			v.oldRuleCounts = rules.SumAll(v.oldRuleCounts, kind.Spec.GetRuleCounts())
+		}
 		if table := kind.Spec.GetFrontierTable(); v.shard.GetFrontierTable() == nil && table != nil {
 			v.table = tableHash(table)
 		} else if v.shard.GetFrontierTable() != nil {
@@ -210,10 +247,24 @@ func (b *shardReader) read(rec *statev1.Record) error {
 	case *statev1.Record_Report:
 		b.bytes -= int64(proto.Size(rec))
 		if b.old {
-			b.ledger.TakeOld(kind.Report)
+			b.oldLedger.TakeOld(kind.Report)
 		}
 	case *statev1.Record_Ledger:
 		b.ledger.Add(ledger.EntryOf(kind.Ledger))
+	case *statev1.Record_ErasedRequests:
+		for _, hash := range kind.ErasedRequests.GetHashes() {
+			b.erased[hash] = max(b.erased[hash], kind.ErasedRequests.GetTime())
+		}
+	case *statev1.Record_Instance, *statev1.Record_History, *statev1.Record_Window, *statev1.Record_Awaiting, *statev1.Record_Held:
+		// restorer.distributeFile hands these out.
+	case *statev1.Record_Stage:
+		// The caller of an unfinished upload sends it again.
+	case *statev1.Record_CatalogHeader:
+		b.foreign = true
+	default:
+		if !b.foreign {
+			return fmt.Errorf("a shard has a %T: %w", kind, errUnknownRecord)
+		}
 	}
 	return nil
 }
@@ -257,6 +308,7 @@ type catalogReader struct {
 }
 
 func (b *catalogReader) read(rec *statev1.Record) error {
+	b.reset.record(rec)
 	switch rec.GetKind().(type) {
 	case *statev1.Record_Model, *statev1.Record_Deviation, *statev1.Record_Review, *statev1.Record_ModelEvent:
 		if b.current == nil {
@@ -287,6 +339,11 @@ func (b *catalogReader) read(rec *statev1.Record) error {
 		b.decisions = append(b.decisions, rec)
 	case *statev1.Record_Token:
 		b.tokens = append(b.tokens, rec)
+	case *statev1.Record_Node, *statev1.Record_NodeState, *statev1.Record_Placement, *statev1.Record_Stage, *statev1.Record_Report,
+		*statev1.Record_Change, *statev1.Record_Note, *statev1.Record_Erasure:
+		// These describe the old cluster, its logs and its unfinished work.
+	default:
+		return fmt.Errorf("the catalog has a %T: %w", kind, errUnknownRecord)
 	}
 	return nil
 }

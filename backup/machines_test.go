@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
@@ -173,7 +174,7 @@ func (c *machines) work() {
 
 // Status implements Cluster.
 func (c *machines) Status(context.Context, bool) (*spexv1.GetStatusResponse, error) {
-	return &spexv1.GetStatusResponse{ClusterId: c.catalog.Cluster().ID, ClusterName: "test", Shards: make([]*spexv1.ShardStatus, len(c.shards))}, nil
+	return &spexv1.GetStatusResponse{ClusterId: c.catalog.Cluster().ID, ClusterName: "test", Shards: make([]*spexv1.ShardStatus, len(c.shards)), Time: timestamppb.New(c.now)}, nil
 }
 
 // ReadState implements Cluster.

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"crypto/sha256"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -66,6 +67,21 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 func modelRecords(set statev1.ModelRecord_Set, all []*statev1.VersionedTransition) (list []*statev1.Record) {
 	for run := range slices.Chunk(all, 128) {
 		list = append(list, &statev1.Record{Kind: &statev1.Record_Model{Model: &statev1.ModelRecord{Set: set, Transitions: run}}})
+	}
+	return list
+}
+
+// erasedRecords returns the records for the hashes of erased requests, in the order of their times.
+func erasedRecords(erased map[uint64]int64) (list []*statev1.Record) {
+	byTime := map[int64][]uint64{}
+	for hash, at := range erased {
+		byTime[at] = append(byTime[at], hash)
+	}
+	for _, at := range slices.Sorted(maps.Keys(byTime)) {
+		slices.Sort(byTime[at])
+		for hashes := range slices.Chunk(byTime[at], 1024) {
+			list = append(list, &statev1.Record{Kind: &statev1.Record_ErasedRequests{ErasedRequests: &statev1.ErasedRequests{Time: at, Hashes: hashes}}})
+		}
 	}
 	return list
 }

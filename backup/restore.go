@@ -26,8 +26,12 @@ type RestoreOptions struct {
 	// Tokens restores the tokens, and the grants of certificates, too.
 	Tokens   bool
 	Progress Progress
-	// Force restores a backup although a node lacks the room for it.
+	// Force restores a backup although a node lacks the room for it. With ResetTime, it also accepts requests again that the old
+	// cluster may have applied and forgotten, if their ids carry a time in the future.
 	Force bool
+	// ResetTime is for a backup whose logs are ahead of the clocks, since the clocks were wrong for a while. Whatever was stored at
+	// a time in the future counts as stored now. It needs feature level 10.
+	ResetTime bool
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
 	// Stage is told what the restore does next, and about how many bytes Progress will be told of for it. It may be nil.
@@ -60,12 +64,27 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if target.GetFeatureLevel() < m.FeatureLevel { // its nodes would halt at records that they do not know
 		return nil, fmt.Errorf("the backup has feature level %d, and the cluster has level %d: upgrade all nodes first", m.FeatureLevel, target.GetFeatureLevel())
 	}
+	status, err := c.Status(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	var reset *timeReset
+	if opts.ResetTime {
+		if reset, err = newTimeReset(status, target); err != nil {
+			return nil, err
+		}
+	}
 	opts.stage("checking the backup", m.Bytes())
-	found, err := readContent(ctx, s, name, m, opts.Progress)
+	found, err := readContent(ctx, s, name, m, reset, opts.Progress)
 	if err != nil {
 		return nil, err
 	}
 	found.restore.Backup = sum[:]
+	if reset == nil {
+		warnIfAhead(found.restore, status, opts)
+	} else if err := reset.restore(found.restore, opts); err != nil {
+		return nil, err
+	}
 	if err := checkFit(ctx, c, target, found, opts); err != nil {
 		return nil, err
 	}
@@ -284,6 +303,7 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 	return openFile(ctx, s, name, f, r.progress, func(in io.Reader) error {
 		return (&cover{founding: r.content.founding}).scanFile(in, f, visitor{one: func(i *identifier) error {
 			key := fsm.SpecKeyOf(i.head.GetSpec())
+			r.content.reset.identifier(i, r.content.versions[key])
 			r.content.versions[key].fit(i, tables[key])
 			i.shorten(fsm.MaxUploadBytes - partBytes)
 			var one tally
@@ -309,6 +329,7 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 				to := r.of(kind.Awaiting.GetStep().GetKey())
 				return errors.Join(to.need(ctx, fsm.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
 			case *statev1.Record_Held:
+				r.content.reset.record(rec)
 				return r.of(kind.Held.GetKey()).add(ctx, []*statev1.Record{rec})
 			}
 			return nil
@@ -341,7 +362,13 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 			}
 		}
 	}
+	erased := erasedRecords(r.content.erased)
 	for _, l := range r.shards {
+		for _, rec := range erased {
+			if err := l.add(ctx, []*statev1.Record{rec}); err != nil {
+				return err
+			}
+		}
 		for _, mark := range r.content.sources {
 			if err := l.add(ctx, []*statev1.Record{{Kind: &statev1.Record_Source{Source: mark}}}); err != nil {
 				return err

@@ -47,7 +47,9 @@
 //
 // Each shard also keeps one point in time. It returns OUTCOME_UNKNOWN to a request from before it whose id it does not
 // know: it may have forgotten that request together with its tombstone. Otherwise, after the window is made longer, a
-// late retry could be applied twice, because its tombstone was dropped under the shorter window.
+// late retry could be applied twice, because its tombstone was dropped under the shorter window. The same holds when a
+// restore sets the time back. From feature.ResetTime on, that point moves only when the shard drops something, so a log
+// whose time was far ahead does not refuse new requests afterwards.
 //
 // # Positions
 //

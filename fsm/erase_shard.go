@@ -25,6 +25,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 				continue
 			}
 			begins.Hashes = append(begins.Hashes, rec.beginHashes()...)
+			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)
 		}
 		s.setHeld(key, nil)
@@ -83,7 +84,7 @@ func (s *Shard) markIfErased(k *statev1.Key) {
 // erasedBegins remembers the requests that began erased instances, for one request window. Otherwise a late retry would
 // bring back an instance with its metadata.
 type erasedBegins struct {
-	// batches are in the order of their times. Snapshots share them.
+	// batches expire in this order. Snapshots share them.
 	batches []*statev1.ErasedRequests
 	// hashes is computed from batches.
 	hashes map[uint64]int
@@ -124,6 +125,9 @@ func (b *erasedBegins) add(batch *statev1.ErasedRequests) {
 // expireErased forgets the requests of the erasures that are older than the request window.
 func (s *Shard) expireErased() {
 	for b := &s.erasedBegins; len(b.batches) > 0 && s.tooOld(expiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+		if s.level >= feature.ResetTime {
+			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
+		}
 		for _, h := range b.batches[0].GetHashes() {
 			if b.hashes[h]--; b.hashes[h] == 0 {
 				delete(b.hashes, h)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -62,6 +63,9 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 		set := SettingsOf(next.GetSettings())
 		s.now = max(s.now, min(next.GetTimeUnixNano(), maxTime))
 		s.retention = retention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
+		if s.level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
+			s.retention.forgetOutside(min(next.GetTimeUnixNano(), maxTime))
+		}
 		s.reports.Retain(set.ReportRetention)
 	case s.restore.loading && next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_CANCELLED:
 		s.clear()

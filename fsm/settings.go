@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -60,9 +61,15 @@ type retention struct {
 	// tombstones is how many tombstones the shard keeps; 0 means the default.
 	tombstones uint64
 	// forgotten is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their
-	// tombstones although they are within the window: the window has grown since, or there were too many
-	// tombstones.
+	// tombstones. Before feature.ResetTime it only counts those that are within the window: the window has grown
+	// since, or there were too many tombstones.
 	forgotten int64
+}
+
+// forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have
+// noted which requests it forgot.
+func (r *retention) forgetOutside(now int64) {
+	r.forgotten = max(r.forgotten, now-int64(r.requestWindow()))
 }
 
 func (r *retention) requestWindow() time.Duration {
@@ -87,7 +94,9 @@ func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	if err := set.Check(); err != nil {
 		return Result{Err: err}
 	}
-	s.retention.forgotten = max(s.retention.forgotten, s.now-int64(s.retention.requestWindow()))
+	if s.level < feature.ResetTime {
+		s.retention.forgetOutside(s.now)
+	}
 	s.retention.window, s.retention.tombstones = set.RequestWindow, set.Tombstones
 	s.reports.Retain(set.ReportRetention)
 	return Result{}

@@ -189,7 +189,7 @@ func reused(id string) Result {
 
 func forgotten(id string) Result {
 	res := refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
-		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id", id)
+		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
 	res.Err.NotApplied = false
 	return res
 }

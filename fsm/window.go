@@ -35,6 +35,17 @@ func (s *Shard) forgotten(w *requests.Window, id string) bool {
 		s.now/int64(time.Millisecond)-ms >= s.retention.requestWindow().Milliseconds()
 }
 
+// idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
+// 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than maxFastClock allows for. The
+// shard must remember such ids until it refuses them for their age.
+func (s *Shard) idFromBeforeReset(r *record) int64 {
+	from := min(s.restore.state.GetSetBackFrom(), maxTime)
+	if from == 0 {
+		return 0
+	}
+	return min(r.newestID(), from+int64(maxFastClock))
+}
+
 // remember adds a request to the window of its identifier.
 func (s *Shard) remember(w *requests.Window, e requests.Request) {
 	w.Add(e, s.now, s.retention.requestWindow(), s.level >= feature.FastClocks)

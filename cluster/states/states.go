@@ -165,6 +165,9 @@ func Command(cluster fsm.Cluster, req *spexv1.RestoreRequest) (group uint32, cmd
 		if err := proto.Unmarshal(step.Begin.GetRestore(), restore); err != nil {
 			return 0, nil, invalid("the restore cannot be decoded: %v", err)
 		}
+		if restore.GetSetBackFrom() != 0 && cluster.FeatureLevel < feature.ResetTime {
+			return 0, nil, feature.Refusal("a restore that resets the time needs", feature.ResetTime, cluster.FeatureLevel, feature.UpgradeAll)
+		}
 		cmd.Kind = &statev1.Command_BeginRestore{BeginRestore: restore}
 	case *spexv1.RestoreRequest_Part:
 		if err := proto.Unmarshal(step.Part.GetCommand(), cmd); err != nil {

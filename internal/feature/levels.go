@@ -124,6 +124,8 @@ const (
 	HeldApart = 10
 	// MemosApart: memos are limited for each specification, and make room only for a memo of all their specifications.
 	MemosApart = 10
+	// ResetTime: a shard knows the time of the newest request that it has forgotten, and a restore can set the time of the logs back.
+	ResetTime = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

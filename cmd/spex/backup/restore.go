@@ -36,7 +36,10 @@ TARGET has backups of unrelated clusters, the command asks for a name.
 
 Programs are refused until everything is restored and compared with the backup.
 If the command is interrupted, run it again. Timeouts count from the restore. The
-cluster keeps its own id, nodes and tokens. Needs the role admin.`,
+cluster keeps its own id, nodes and tokens. Needs the role admin.
+
+If 'spex cluster status' said that the time in the Raft log is ahead of the
+cluster's clock, correct the clocks, and restore with --reset-time.`,
 		Example: "  spex restore /var/backups/spex\n  spex restore s3://backups/spex/20261224T031500.250000Z --tokens",
 		Args:    cli.RangeArgs(0, "BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,7 +67,8 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
-	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room for the backup")
+	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room, or --reset-time could let a retry count twice")
+	f.BoolVar(&opts.ResetTime, "reset-time", false, "set times that lie in the future back to now, after the clocks were ahead")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
 	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)

@@ -74,7 +74,8 @@ func (l Ledger) TakeOld(r *statev1.ReportRecord) {
 	}
 }
 
-// Complete adds the violations that the counts of rules have, and whose reports were dropped before the ledger began.
+// Complete adds the violations that the counts of rules have, and whose reports were dropped before the ledger began. The
+// ledger must have only what TakeOld gave it: later reports have keys that Complete does not look at.
 func (l Ledger) Complete(spec *statev1.SpecKey, rules []*typesv1.Rule, counts []*typesv1.RuleCounts) {
 	for i, c := range counts[:min(len(counts), len(rules))] {
 		e := Entry{Key: Key{Namespace: spec.GetNamespace(), Spec: spec.GetName(), Version: spec.GetVersion(), Kind: Broken, Rule: rules[i].GetName()}}
