@@ -49,10 +49,10 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		resp.Groups = append(resp.Groups, groupStatus(n.catalog.group, fsm.Stats{}))
 	}
 	replicas, refused := n.replicas.list()
-	ahead := n.clock.LogAhead(n.catalog.machine.Time())
+	ahead := clock.LogAhead(n.catalog.machine.Time(), n.clock.Now())
 	for id, r := range replicas {
 		if asked(id) {
-			ahead = max(ahead, n.clock.LogAhead(r.machine.Time()))
+			ahead = max(ahead, clock.LogAhead(r.machine.Time(), n.clock.Now()))
 		}
 	}
 	if ahead > 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -20,7 +21,7 @@ func (r *replica) newTimers() *timers.Timers {
 		Now:     func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
 		Propose: r.proposeDeadlines, Watermarks: r.node.catalog.lease,
 		// By the time of a log that is ahead, deadlines would pass that have not.
-		Reliable: func() bool { return r.node.clock.Reliable() && r.node.clock.LogAhead(r.machine.Time()) == 0 },
+		Reliable: func() bool { return r.node.clock.Reliable() && clock.LogAhead(r.machine.Time(), r.group.Now()) == 0 },
 		Failed: func(err error) {
 			r.log.Warn("could not record timeouts and prunes; the node will try again", "error", err)
 		},

@@ -36,6 +36,13 @@ func (c *settableClock) set(ahead time.Duration) {
 	time.Sleep(3 * time.Second)
 }
 
+// idOfNow returns a UUIDv7 with the time of the bubble. Those of package uuid have the latest time that any test has seen.
+func idOfNow() client.WriteOption {
+	var f fixture
+	f.now.Store(time.Now().UnixNano())
+	return client.WithRequestID(f.requestID())
+}
+
 // logIsAhead reports whether a node has the alarm about the time in its log.
 func logIsAhead(c *Cluster) bool {
 	return slices.ContainsFunc(c.Status(0).GetNodes(), func(n *spexv1.NodeStatus) bool {
@@ -176,7 +183,7 @@ func TestTheClocksComeBack(t *testing.T) {
 		if _, err := cl.ApplyYAML(testContext(t), "parcel.yaml", []byte(parcelYAML)); err != nil {
 			t.Fatal(err)
 		}
-		kept, gone := client.WithRequestID(requestID()), client.WithRequestID(requestID())
+		kept, gone := idOfNow(), idOfNow()
 		mustInit(t, cl, "parcel", "kept", kept)
 		mustInit(t, cl, "parcel", "idle")
 		mustInit(t, cl, "parcel", "timed")
@@ -189,7 +196,7 @@ func TestTheClocksComeBack(t *testing.T) {
 		}
 		holdFor("parcel") // so that the deadline of "timed" outlasts the wrong clock
 		mustInit(t, cl, "parcel", "gone", gone)
-		if _, err := cl.Delete(testContext(t), "gone"); err != nil {
+		if _, err := cl.Delete(testContext(t), "gone", idOfNow()); err != nil {
 			t.Fatal(err)
 		}
 		clock.set(3 * oneDay)
@@ -199,7 +206,7 @@ func TestTheClocksComeBack(t *testing.T) {
 		}
 		clock.set(0)
 
-		_, err := cl.Init(testContext(t), "parcel", "refused")
+		_, err := cl.Init(testContext(t), "parcel", "refused", idOfNow())
 		wantReason(t, err, typesv1.Reason_REASON_OUTCOME_UNKNOWN)
 		if !logIsAhead(c) {
 			t.Error("writes fail, and the status has no alarm")
@@ -212,7 +219,7 @@ func TestTheClocksComeBack(t *testing.T) {
 		}
 		wantOnce := func(cl *client.Client, fresh string) {
 			t.Helper()
-			mustInit(t, cl, "parcel", fresh)
+			mustInit(t, cl, "parcel", fresh, idOfNow())
 			if !mustInit(t, cl, "parcel", "kept", kept).GetDuplicate() {
 				t.Error("a retry does not get its first answer")
 			}

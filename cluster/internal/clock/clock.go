@@ -56,6 +56,8 @@ type Clock struct {
 	mu sync.Mutex // guards the fields below
 	// known is set by the first measurement, even if no peer answered.
 	known bool
+	// alone is set while the node has no peers. Its clock is then the cluster's, also just after it was set.
+	alone bool
 	// off is true if the last measurement found that the clock cannot be trusted. offset is
 	// how far the clock was ahead of the median then. measured is false before the first
 	// measurement with a result.
@@ -92,7 +94,7 @@ func (c *Clock) Now() time.Time {
 // trustedLocked returns the trusted time, and whether the node's clock agrees with it. It
 // notices at once if the clock was set after the last measurement.
 func (c *Clock) trustedLocked(now time.Time, mono time.Duration) (trusted time.Time, ok bool) {
-	if c.base.IsZero() {
+	if c.base.IsZero() || c.alone {
 		return now, true
 	}
 	trusted = c.base.Add(mono - c.since)
@@ -196,6 +198,9 @@ func (c *Clock) Measure(ctx context.Context) bool {
 	if !known {
 		return false
 	}
+	c.mu.Lock()
+	c.alone = len(peers) == 0
+	c.mu.Unlock()
 	ahead := make([]time.Duration, len(peers)) // how far each peer's clock is ahead of this node's
 	answered := make([]bool, len(peers))
 	call, cancel := context.WithTimeout(ctx, clockPatience)

@@ -8,10 +8,10 @@ import (
 // maxLogAhead is how far the time of a log may be ahead of the cluster's clock. Leaders whose clocks are trusted differ by less.
 const maxLogAhead = 30 * time.Second
 
-// LogAhead returns how far the time of a log is ahead of the cluster's clock, and 0 if that is no more than clock skew explains.
+// LogAhead returns how far the time of a log is ahead of now, the cluster's time, and 0 if clock skew explains that.
 // A log gets ahead when most clocks are set forward and then back. Its time stands still until the clocks reach it.
-func (c *Clock) LogAhead(log time.Time) time.Duration {
-	if by := log.Sub(c.Now()); by > maxLogAhead {
+func LogAhead(log, now time.Time) time.Duration {
+	if by := log.Sub(now); by > maxLogAhead {
 		return by
 	}
 	return 0
