@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -58,9 +59,16 @@ func FindLimit(setting uint64, goLimit int64) Limit { return findLimit("/", sett
 // findLimit is FindLimit with the proc and sys file systems below root.
 func findLimit(root string, setting uint64, goLimit int64) Limit {
 	found := Limit{Bytes: machineMemory(root), Source: sourceMachine}
-	for _, g := range cgroups(root) {
+	groups := cgroups(root)
+	for _, g := range groups {
 		if limit, ok := g.limit(); ok && (found.Bytes == 0 || limit < found.Bytes) {
 			found = Limit{Bytes: limit, Source: "the cgroup " + g.dir, group: &g}
+		}
+	}
+	// Parents that a container cannot see come last: if a visible cgroup has the same limit, its usage includes the siblings.
+	for _, g := range slices.Backward(groups) {
+		if limit, ok := g.inherited(); ok && (found.Bytes == 0 || limit < found.Bytes) {
+			found = Limit{Bytes: limit, Source: "a parent of the cgroup " + g.dir, group: &g}
 		}
 	}
 	below := func(limit uint64) bool { return found.Bytes == 0 || limit <= found.Bytes }
@@ -165,6 +173,17 @@ func (g cgroup) limit() (uint64, bool) {
 	}
 	// Without a limit, version 1 has the largest number of pages, and version 2 the word max.
 	return least, least < 1<<60
+}
+
+// inherited returns the smallest limit of the cgroup and of all its parents, also of those that are not mounted. Amazon ECS
+// limits a task in such a parent. Only version 1 tells this number.
+func (g cgroup) inherited() (uint64, bool) {
+	const name = "hierarchical_memory_limit"
+	if g.v2 {
+		return 0, false
+	}
+	limit := fields(filepath.Join(g.dir, "memory.stat"), name)[name]
+	return limit, limit > 0 && limit < 1<<60
 }
 
 // used returns the memory that the processes of the cgroup use, without what the kernel can take back: the

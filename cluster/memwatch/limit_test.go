@@ -53,6 +53,24 @@ func TestFindLimit(t *testing.T) {
 		"proc/meminfo": meminfo, "proc/self/mountinfo": mountV2, "proc/self/cgroup": "0::/../../elsewhere\n",
 		"sys/fs/cgroup/memory.max": "max\n", "sys/fs/cgroup/memory.high": "314572800\n",
 	}
+	task := func(own, inherited string) map[string]string {
+		return map[string]string{
+			"proc/meminfo": meminfo, "proc/self/cgroup": "4:memory:/ecs/task/server\n",
+			"proc/self/mountinfo":                        strings.ReplaceAll(mountV1, " / ", " /ecs/task/server "),
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": own,
+			"sys/fs/cgroup/memory/memory.stat":           "cache 4096\nhierarchical_memory_limit " + inherited + "hierarchical_memsw_limit 1\n",
+		}
+	}
+	siblings := map[string]string{
+		"proc/meminfo": meminfo, "proc/self/mountinfo": mountV1, "proc/self/cgroup": "4:memory:/a/b\n",
+		"sys/fs/cgroup/memory/a/memory.limit_in_bytes":   "268435456\n",
+		"sys/fs/cgroup/memory/a/b/memory.limit_in_bytes": unlimited,
+		"sys/fs/cgroup/memory/a/b/memory.stat":           "hierarchical_memory_limit 268435456\n",
+	}
+	slice := map[string]string{
+		"proc/meminfo": meminfo, "proc/self/mountinfo": mountV2, "proc/self/cgroup": "0::/a/b/c\n",
+		"sys/fs/cgroup/a/memory.max": "268435456\n", "sys/fs/cgroup/a/b/memory.max": "max\n", "sys/fs/cgroup/a/b/c/memory.max": "536870912\n",
+	}
 	rows := []struct {
 		name    string
 		files   map[string]string
@@ -67,6 +85,12 @@ func TestFindLimit(t *testing.T) {
 		{"GOMEMLIMIT", pod, 0, 350 * mib, 350, "GOMEMLIMIT"},
 		{"GOMEMLIMIT above the cgroup", pod, 0, 500 * mib, 400, "/sys/fs/cgroup/pod"},
 		{"version 1", v1, 0, math.MaxInt64, 512, "/sys/fs/cgroup/memory/a/b"},
+		{"version 1, a parent that is not visible", task(unlimited, "536870912\n"), 0, math.MaxInt64, 512, "/sys/fs/cgroup/memory"},
+		{"version 1, such a parent below the cgroup's own limit", task("1073741824\n", "536870912\n"), 0, math.MaxInt64, 512, "/sys/fs/cgroup/memory"},
+		{"version 1, a setting above such a parent", task(unlimited, "536870912\n"), 600 * mib, math.MaxInt64, 512, "/sys/fs/cgroup/memory"},
+		{"version 1, no parent has a limit", task(unlimited, unlimited), 0, math.MaxInt64, 8192, "the memory of the machine"},
+		{"version 1, a visible parent counts the siblings too", siblings, 0, math.MaxInt64, 256, "/sys/fs/cgroup/memory/a"},
+		{"version 2, a grandparent below the cgroup's own limit", slice, 0, math.MaxInt64, 256, "/sys/fs/cgroup/a"},
 		{"a container that sees only its own cgroup", docker, 0, math.MaxInt64, 200, "/sys/fs/cgroup"},
 		{"a cgroup that is not visible, and memory.high", hidden, 0, math.MaxInt64, 300, "/sys/fs/cgroup"},
 		{"the machine", map[string]string{"proc/meminfo": meminfo}, 0, math.MaxInt64, 8192, "the memory of the machine"},
