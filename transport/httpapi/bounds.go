@@ -15,7 +15,7 @@ import (
 // boundedKey is the key of a request's *boundedBody in its context.
 type boundedKey struct{}
 
-// boundedBody is a body whose Read fails when the body is too long or too slow.
+// boundedBody is a body whose Read fails when the body is too long or too slow, or has too many elements.
 type boundedBody struct {
 	io.ReadCloser
 	limit   int64
@@ -23,6 +23,9 @@ type boundedBody struct {
 	control *http.ResponseController
 	// One goroutine reads the body, and another one may read these fields.
 	tooLong, tooSlow atomic.Bool
+	// elements, if set before the first Read, counts the body as JSON. tooMany is its refusal.
+	elements *elementCounter
+	tooMany  atomic.Pointer[error]
 }
 
 // bounded returns r with a body that is bounded in size and time. For a stream of steps, only the
@@ -47,6 +50,14 @@ func (a *API) bounded(w http.ResponseWriter, r *http.Request) *http.Request {
 // end the request later.
 func (b *boundedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
+	if b.elements != nil {
+		b.elements.count(p[:n])
+		if refusal := b.elements.check(); refusal != nil {
+			b.tooMany.Store(&refusal)
+			_, _ = io.Copy(io.Discard, b.ReadCloser) // many clients read no answer until they have sent all
+			return 0, refusal
+		}
+	}
 	if err == nil {
 		return n, nil
 	}
@@ -65,6 +76,8 @@ func (b *boundedBody) Read(p []byte) (int, error) {
 // why returns the reason why the body was cut off, and nil if it was not.
 func (b *boundedBody) why() error {
 	switch {
+	case b.tooMany.Load() != nil:
+		return *b.tooMany.Load()
 	case b.tooLong.Load():
 		return statusError(http.StatusRequestEntityTooLarge, typesv1.Reason_REASON_LIMIT_EXCEEDED,
 			"the body has more than %d bytes, which is the limit: send smaller requests", b.limit)

@@ -287,7 +287,7 @@ func readModel(r *http.Request, name string) (*spexv1.ImportModelRequest, error)
 		if _, err := queryKeys(r); err != nil {
 			return nil, err
 		}
-		if err := (jsonLines{}).NewDecoder(&modelJSON{Reader: r.Body}).Decode(req); err != nil {
+		if err := (jsonLines{}).NewDecoder(r.Body).Decode(req); err != nil {
 			return nil, invalid("%v", err)
 		}
 		return req, nil

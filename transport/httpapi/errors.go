@@ -99,10 +99,29 @@ func (a *API) statusOf(r *http.Request, err error) (int, *status.Status) {
 		httpStatus, err = own.HTTPStatus, own.Err
 	}
 	st := status.Convert(a.cfg.Complete(err))
+	if tooLarge := refusedForSize(st); tooLarge != nil {
+		return http.StatusRequestEntityTooLarge, tooLarge
+	}
 	if httpStatus == 0 {
 		httpStatus = runtime.HTTPStatusFromCode(st.Code())
 	}
 	return httpStatus, st
+}
+
+// refusedForSize returns the status for a message that gRPC has refused as too large, and nil for any other status. The code of
+// gRPC would become 429, which asks for a retry.
+func refusedForSize(st *status.Status) *status.Status {
+	if st.Code() != codes.ResourceExhausted {
+		return nil
+	}
+	for _, d := range st.Details() {
+		if d, ok := d.(*typesv1.ErrorDetail); ok && d.GetReason() == typesv1.Reason_REASON_LIMIT_EXCEEDED {
+			refusal := st.Proto()
+			refusal.Code = int32(codes.InvalidArgument)
+			return status.FromProto(refusal)
+		}
+	}
+	return nil
 }
 
 // streamStatus returns the last line of a stream that failed.

@@ -212,6 +212,9 @@ func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, er
 		t.Fatal(err)
 	}
 	cfg.Conn, cfg.Complete = conn, transport.StatusFromError
+	if opts.InProcess != nil {
+		opts.InProcess.ClientConnInterface, cfg.Conn = conn, opts.InProcess
+	}
 	api, err := httpapi.New(cfg)
 	if err != nil {
 		t.Fatal(err)

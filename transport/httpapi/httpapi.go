@@ -140,7 +140,7 @@ func New(cfg Config) (*API, error) {
 		runtime.WithErrorHandler(a.handleError),
 		runtime.WithStreamErrorHandler(a.streamStatus),
 		runtime.WithRoutingErrorHandler(a.handleRoutingError),
-		runtime.WithMiddlewares(a.checkTimeout, a.checkDryRun, a.unescapeParams),
+		runtime.WithMiddlewares(a.checkTimeout, a.guardBody, a.checkDryRun, a.unescapeParams),
 		runtime.WithDisablePathLengthFallback(),
 	)
 	if err := a.register(); err != nil {

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/protocol"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -31,6 +33,9 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	control := http.NewResponseController(w)
 	if err := control.EnableFullDuplex(); err != nil {
 		return fmt.Errorf("this connection cannot read steps and write results at the same time: %w", err)
+	}
+	if err := a.admit(ctx, spexv1.InstanceService_TransitionStream_FullMethodName); err != nil {
+		return a.endStream(w, r, err, false)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -73,6 +78,11 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	if unread != nil {
 		end = unread // this error also ended the results
 	}
+	return a.endStream(w, r, end, wrote)
+}
+
+// endStream writes the error that ends a stream of steps as its last line. wrote says whether the answer has begun.
+func (a *API) endStream(w http.ResponseWriter, r *http.Request, end error, wrote bool) error {
 	httpStatus, st := a.statusOf(r, end)
 	line, err := jsonLines{}.Marshal(map[string]any{"error": st.Proto()})
 	if err != nil {
@@ -95,6 +105,14 @@ func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.
 		line := bytes.TrimSpace(lines.Bytes())
 		if len(line) == 0 {
 			continue
+		}
+		if len(line) >= protocol.MaxRequestElements {
+			var elements elementCounter
+			elements.count(line)
+			if elements.check() != nil {
+				return statusError(http.StatusBadRequest, typesv1.Reason_REASON_LIMIT_EXCEEDED,
+					"line %d has more than %d elements, which is the limit; this line and all after it were not applied", n, protocol.MaxRequestElements)
+			}
 		}
 		step := new(spexv1.TransitionRequest)
 		if err := unmarshal(line, step); err != nil {

@@ -153,7 +153,8 @@ type APIOptions struct {
 	NewRequestID func() (string, error)
 	// Now is the clock of the latency metrics. Default time.Now.
 	Now func() time.Time
-	// ServerOptions are passed to gRPC unchanged, for example for transport credentials.
+	// ServerOptions are passed to gRPC unchanged, for example for transport credentials. An interceptor from
+	// grpc.UnaryInterceptor runs before the caller is admitted, when the request is still empty: use Interceptors.
 	ServerOptions []grpc.ServerOption
 	// Interceptors surround the unary calls of admitted callers, also those of InProcess.
 	Interceptors []grpc.UnaryServerInterceptor
@@ -233,13 +234,14 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	unary := append([]grpc.UnaryServerInterceptor{s.interceptUnary}, opts.Interceptors...)
 	if c := opts.InProcess; c != nil {
 		c.Addr, c.MaxRequest = guard.InProcess{}, MaxRequestBytes
+		c.Admission = s.admitEarly
 		direct.Handle(c, spexv1.InstanceService_InitInstance_FullMethodName, s.InitInstance, unary)
 		direct.Handle(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
 		direct.Handle(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
 	}
-	server := grpc.NewServer(append([]grpc.ServerOption{
+	server := lateDecoder{grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(unary...),
-		grpc.ChainStreamInterceptor(s.interceptStream),
+		grpc.ChainStreamInterceptor(countStreams, s.interceptStream),
 		grpc.KeepaliveParams(ServerKeepalive()),
 		grpc.KeepaliveEnforcementPolicy(ServerKeepalivePolicy()),
 		grpc.MaxRecvMsgSize(MaxRequestBytes),
@@ -249,7 +251,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		grpc.StaticStreamWindowSize(apiStreamWindow), grpc.StaticConnWindowSize(apiConnWindow),
 		grpc.WaitForHandlers(true),
 		grpc.ForceServerCodecV2(guardedCodec{frames.Codec, s.panicked}),
-	}, opts.ServerOptions...)...)
+	}, opts.ServerOptions...)...)}
 	server.RegisterService(protocol.StrictInstanceService(), s)
 	spexv1.RegisterSpecificationServiceServer(server, s)
 	spexv1.RegisterModelServiceServer(server, s)
@@ -279,5 +281,5 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	}
 	healthpb.RegisterHealthServer(server, explainedHealth{opts.Lifecycle.health, opts.Lifecycle})
 	reflection.Register(server)
-	return server
+	return server.Server
 }

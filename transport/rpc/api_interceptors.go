@@ -25,7 +25,7 @@ var healthPrefix = "/" + healthpb.Health_ServiceDesc.ServiceName + "/"
 func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 	// This first recovery is for the interceptor's own work. The second one lets the call be counted as failed.
 	defer panics.Recover(func(p *panics.Panic) { resp, err = nil, s.panicked(info.FullMethod, p) })
-	start, nameless, arrived := s.opts.Now(), lacksRequestID(req), ctx
+	start, nameless, arrived := s.opts.Now(), false, ctx
 	ctx, cancel := s.withDeadline(ctx, info.FullMethod)
 	defer cancel()
 	ctx, ended := s.slow.watch(ctx, s.opts.Now, info.FullMethod, start)
@@ -43,6 +43,10 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 	if err != nil {
 		return nil, err
 	}
+	if err := receiveRequest(ctx, req); err != nil {
+		return nil, err
+	}
+	nameless = lacksRequestID(req)
 	if err := caller.Check(info.FullMethod, req); err != nil {
 		return nil, err
 	}

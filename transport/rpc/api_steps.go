@@ -41,11 +41,15 @@ func (s *apiServer) TransitionBatch(ctx context.Context, req *spexv1.TransitionB
 	}
 	steps := req.GetTransitions()
 	if len(steps) > spec.MaxBatch {
-		return nil, api.OverLimit("transitions", fmt.Sprintf("has %d steps, the limit is %d", len(steps), spec.MaxBatch), "send several batches")
+		return nil, tooManySteps(len(steps))
 	}
 	taken := batch.Of(steps...)
 	s.takeSteps(ctx, spexv1.InstanceService_TransitionBatch_FullMethodName, taken, nil)
 	return &spexv1.TransitionBatchResponse{Results: batch.Results(taken)}, nil
+}
+
+func tooManySteps(steps int) error {
+	return api.OverLimit("transitions", fmt.Sprintf("has %d steps, the limit is %d", steps, spec.MaxBatch), "send several batches")
 }
 
 // promptBackend is a Backend that can tell the outcome of each step as soon as it is known; see cluster.Node.TakeSteps.

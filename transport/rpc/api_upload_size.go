@@ -24,7 +24,7 @@ func checkSpecElements(data []byte) error {
 	return api.OverLimit("data", fmt.Sprintf("has more elements than a specification can have, the limit is %d transitions", spec.MaxTransitions), "split the specification")
 }
 
-// countElements counts the elements of all lists of strings and messages in an encoded message, whose type
+// countElements counts the elements of all maps, and lists of strings and messages, in an encoded message, whose type
 // must not contain itself. It stops past the limit, and at damage, which is left to the decoder.
 func countElements(data []byte, message protoreflect.MessageDescriptor, limit int) (count int) {
 	for count <= limit {
@@ -33,7 +33,7 @@ func countElements(data []byte, message protoreflect.MessageDescriptor, limit in
 			break
 		}
 		if field := message.Fields().ByNumber(number); field != nil && kind == protowire.BytesType {
-			if field.IsList() {
+			if field.IsList() || field.IsMap() {
 				count++
 			}
 			if field.Message() != nil {

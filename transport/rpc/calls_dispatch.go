@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // begin begins the calls of a stream message.
@@ -23,28 +24,50 @@ func (t *callStream) begin(data []byte) error {
 	arrived := t.api.opts.Now()
 	t.api.crowd.arrived(t, arrived)
 	var steps []*batch.Step
-	err := frames.Split(data, func(f frames.Frame) error {
-		t.answered(-1)
+	start := func() {
+		for _, part := range batch.Independent(steps) {
+			t.workers.Go(func() { t.takeSteps(part, arrived) })
+		}
+		steps = nil
+	}
+	defer start()
+	return t.eachCall(data, start, func(f frames.Frame) {
 		if f.Field != callTransition {
 			t.callInTurn(f, arrived)
-			return nil
+			return
 		}
 		req := &spexv1.TransitionRequest{}
 		if err := decodeCall(f.Message, req); err != nil {
 			t.refuse(f.Tag, err)
-			return nil
+			return
 		}
 		t.causes.addTo(req)
 		steps = append(steps, &batch.Step{Request: req, Tag: f.Tag})
+	})
+}
+
+// eachCall counts each call of a message as unanswered, and passes it to take. One message can have a million calls, so
+// eachCall waits for room now and then. It calls flush before it waits.
+func (t *callStream) eachCall(data []byte, flush func(), take func(frames.Frame)) error {
+	calls := 0
+	return frames.Split(data, func(f frames.Frame) error {
+		calls++
+		if calls%spec.MaxBatch == 0 && !t.hasRoom() {
+			flush()
+			if err := t.awaitRoom(); err != nil {
+				return err
+			}
+		}
+		t.answered(-1)
+		take(f)
 		return nil
 	})
-	for _, part := range batch.Independent(steps) {
-		t.workers.Go(func() { t.takeSteps(part, arrived) })
-	}
-	return err
 }
 
 func decodeCall(data []byte, req proto.Message) error {
+	if err := checkElements(data, req); err != nil {
+		return err
+	}
 	if err := codec.Unmarshal(data, req); err != nil {
 		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the call cannot be decoded: %v", err)
 	}

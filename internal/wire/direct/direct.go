@@ -27,6 +27,8 @@ type Conn struct {
 	MaxRequest int
 	// Stats, which may be nil, hears when a call begins and ends.
 	Stats stats.Handler
+	// Admission, which may be nil, returns why the server refuses the caller of a method, whatever the request is.
+	Admission func(ctx context.Context, method string) error
 
 	methods map[string]grpc.UnaryHandler
 }
@@ -45,15 +47,28 @@ func Handle[Req, Resp proto.Message](c *Conn, name string, method func(context.C
 	c.methods[name] = handler
 }
 
+// Admit returns the error that any call of a method would get because of its caller, or nil.
+func (c *Conn) Admit(ctx context.Context, method string) error {
+	if c.Admission == nil {
+		return nil
+	}
+	return c.Admission(c.arrive(ctx), method)
+}
+
+// arrive turns the context of a caller into the context of the server.
+func (c *Conn) arrive(ctx context.Context) context.Context {
+	// The caller's headers, which have its token, must not go out with the calls that the method makes.
+	md, _ := metadata.FromOutgoingContext(ctx)
+	return peer.NewContext(metadata.NewIncomingContext(metadata.NewOutgoingContext(ctx, nil), md), &peer.Peer{Addr: c.Addr})
+}
+
 // Invoke performs a unary call.
 func (c *Conn) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) (err error) {
 	handler := c.methods[method]
 	if handler == nil || codec.Size(req.(proto.Message)) > c.MaxRequest {
 		return c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
 	}
-	// The caller's headers, which have its token, must not go out with the calls that the method makes.
-	md, _ := metadata.FromOutgoingContext(ctx)
-	ctx = peer.NewContext(metadata.NewIncomingContext(metadata.NewOutgoingContext(ctx, nil), md), &peer.Peer{Addr: c.Addr})
+	ctx = c.arrive(ctx)
 	if c.Stats != nil {
 		begin := time.Now()
 		ctx = c.Stats.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})

@@ -3,6 +3,7 @@ package frames
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -23,6 +24,8 @@ var ErrTooLarge = errors.New("the message is too large")
 type Outbox struct {
 	// Ready is set when frames were added to an empty outbox.
 	Ready signal.Wake
+	// Shrunk is set when Backlog has fallen.
+	Shrunk signal.Wake
 	// limit bounds the size of a message.
 	limit int
 
@@ -30,10 +33,17 @@ type Outbox struct {
 	// full has the messages that get no further frames, the oldest first.
 	full [][]byte
 	data []byte // nil while there are no frames
+	// backlog is the size of the messages in full. It may be read without mu.
+	backlog atomic.Int64
 }
 
 // NewOutbox returns an empty outbox. Its messages have at most limit bytes.
-func NewOutbox(limit int) *Outbox { return &Outbox{Ready: signal.NewWake(), limit: limit} }
+func NewOutbox(limit int) *Outbox {
+	return &Outbox{Ready: signal.NewWake(), Shrunk: signal.NewWake(), limit: limit}
+}
+
+// Backlog returns the bytes of the messages that wait, without the newest message.
+func (o *Outbox) Backlog() int64 { return o.backlog.Load() }
 
 // Add appends a frame; see Append.
 func (o *Outbox) Add(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
@@ -57,6 +67,7 @@ func (o *Outbox) addLocked(tag uint64, field protowire.Number, body func([]byte)
 		return ErrTooLarge
 	case start > 0 && len(data) > min(messageBytes, o.limit):
 		o.full = append(o.full, data[:start:start])
+		o.backlog.Add(int64(start))
 		data = append(Buffer(), data[start:]...)
 	}
 	if o.data == nil {
@@ -86,6 +97,8 @@ func (o *Outbox) Take() *Raw {
 	if len(o.full) > 0 {
 		m := &Raw{Data: o.full[0]}
 		o.full = o.full[1:]
+		o.backlog.Add(-int64(len(m.Data)))
+		o.Shrunk.Set()
 		return m
 	}
 	if o.data == nil {
