@@ -3,6 +3,8 @@ package diskstate
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/spexio/spex/internal/storage/kv/reserve"
 )
 
 const (
@@ -13,22 +15,38 @@ const (
 	dividePeriod, fade = 64, 8
 	// minPeriod keeps a tiny budget from being divided at every entry.
 	minPeriod = 16 << 10
+	// The reserve for long records is reserveTimes the budget, which is as much as the node's whole cache of instances.
+	reserveTimes = 3
 )
 
 // Budget divides a cache among machines, mostly by the size of the entries that each has applied of late. It has no timer.
-// The machines also take turns at sweeping.
+// The machines also take turns at sweeping, and share a reserve for records that are too long for their part.
 type Budget struct {
 	total int64
 	// applied counts the bytes of all entries since the last division.
 	applied  atomic.Int64
 	sweeping sweeping
+	reserve  *reserve.Reserve
 
 	mu      sync.Mutex // guards weights
 	weights map[*Machine]float64
 }
 
 // NewBudget returns a budget of so many bytes of records.
-func NewBudget(bytes int64) *Budget { return &Budget{total: bytes, weights: map[*Machine]float64{}} }
+func NewBudget(bytes int64) *Budget {
+	b := &Budget{total: bytes, weights: map[*Machine]float64{}}
+	b.reserve = reserve.New(int(reserveTimes*bytes), b.recall)
+	return b
+}
+
+// recall asks all machines for the borrowed memory that they do not use.
+func (b *Budget) recall() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for m := range b.weights {
+		m.filling.Set()
+	}
+}
 
 // join and leave, like note, do nothing without a budget.
 func (b *Budget) join(m *Machine)  { b.divide(func() { b.weights[m] = 0 }) }

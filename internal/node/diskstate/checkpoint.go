@@ -76,15 +76,16 @@ func (m *Machine) Unwritable() error {
 // writeLoop makes the writes that may take long, so that no caller has to wait for them beyond its own deadline.
 func (m *Machine) writeLoop() {
 	var retry, sweep <-chan time.Time
+	var wantedAt int64
 	pause, cacheBytes := firstRetry, m.opts.CacheBytes
 	for {
 		var asked chan error
 		select {
 		case asked = <-m.asks:
 		case <-m.filling:
-			if n := m.cacheBytes.Load(); n != cacheBytes {
-				cacheBytes = n
-				m.shard.SetCacheBytes(n)
+			if n, wanted := m.cacheBytes.Load(), m.loan.WantedAt(); n != cacheBytes || wanted != wantedAt {
+				cacheBytes, wantedAt = n, wanted
+				m.shard.SetCacheBytes(n) // which also gives back borrowed memory
 			}
 			if !m.checkpointDue() {
 				m.written.Fire() // the cache has grown, or Restore has emptied it

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/sys/filesys"
 	"github.com/spexio/spex/internal/sys/signal"
 )
@@ -61,6 +62,8 @@ type Machine struct {
 	// store is that of the shard. It is kept here too, so that Close needs no lock of a shard that hangs.
 	store      atomic.Pointer[pebblekv.Store]
 	cacheBytes atomic.Int64
+	// loan is what the shard has of the reserve of Budget, and nil without a Budget.
+	loan *reserve.Loan
 	// unweighed is the size of the entries that Budget has not weighed yet. waited is the time in AwaitRoom.
 	unweighed, waited atomic.Int64
 
@@ -115,6 +118,10 @@ func Open(o Options) (*Machine, error) {
 	}
 	m.store.Store(store)
 	m.cacheBytes.Store(o.CacheBytes)
+	if o.Budget != nil {
+		m.loan = o.Budget.reserve.Open()
+		m.shard.UseLoan(m.loan)
+	}
 	o.Budget.join(m)
 	m.Sweep()
 	m.tasks.Go(m.writeLoop)
@@ -246,6 +253,7 @@ func (m *Machine) Close(ctx context.Context) error {
 		}
 		close(m.closing)
 		m.opts.Budget.leave(m)
+		m.loan.End()
 		go func() {
 			defer close(m.closed)
 			m.closeErr = m.store.Load().Close()

@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/storage/kv/reserve"
+)
+
+// A record that would take much of the cache stays open in memory that the shard borrows. It then counts neither for the limits of
+// the cache nor as unwritten, so its steps cause no packing and no checkpoint. The checkpoints that cut the log write it.
+
+// A record borrows from a quarter of the cache on, within these bounds.
+const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
+
+// borrowing has the records that are open in borrowed memory.
+type borrowing struct {
+	loan    *reserve.Loan
+	records []*cached
+	// bytes is the sum of cached.borrowed.
+	bytes int
+	// heard is the last Loan.WantedAt that the shard has acted on.
+	heard int64
+}
+
+// cover asks for the memory of a record, and reports whether the record has it. With 0 bytes, or after a refusal, the record
+// has none.
+func (b *borrowing) cover(c *cached, bytes int, now int64) bool {
+	others := b.bytes - c.borrowed
+	if bytes > 0 && b.loan.Resize(others+bytes, now) {
+		if c.borrowed == 0 {
+			b.records = append(b.records, c)
+		}
+		c.borrowed, b.bytes = bytes, others+bytes
+		return true
+	}
+	if c.borrowed > 0 {
+		b.loan.Resize(others, now)
+		b.records = slices.DeleteFunc(b.records, func(o *cached) bool { return o == c })
+		c.borrowed, b.bytes = 0, others
+	}
+	return false
+}
+
+// forget gives back the memory of all records, which the cache has dropped.
+func (b *borrowing) forget() {
+	b.loan.Resize(0, 0)
+	b.records, b.bytes = nil, 0
+}
+
+// idle returns the records that should make room, since a shard has wanted memory while they were not used.
+func (b *borrowing) idle() (list []*cached) {
+	wanted := b.loan.WantedAt()
+	if wanted == b.heard {
+		return nil
+	}
+	b.heard = wanted
+	for _, c := range b.records {
+		if wanted-c.usedAt > longIdle {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// borrow reports whether a record that takes openSize bytes while it is open has them from the loan.
+func (rs *records) borrow(c *cached, openSize int) bool {
+	had := c.borrowed > 0
+	if !had && openSize < min(max(rs.limit/4, minBorrowed), alwaysBorrowed) {
+		return false
+	}
+	if rs.borrowing.cover(c, openSize, rs.now) {
+		c.packed = "" // it would double the memory
+		return true
+	}
+	if had && c.open != nil {
+		rs.setOpen(c, c.open) // shrink must find it again
+	}
+	return false
+}
+
+// UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
+func (s *Shard) UseLoan(loan *reserve.Loan) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.records.borrowing.loan = loan
+}

@@ -1,0 +1,108 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/storage/kv/reserve"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// longRecordBytes is more than the memory of one record from beginLong, and less than that of two.
+const longRecordBytes = 128 << 10
+
+// borrower returns a shard whose cache has room for no long record.
+func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
+	l, s := newOrders(t, learning)
+	s.UseLoan(from.Open())
+	s.SetCacheBytes(8 << 10)
+	return l, s
+}
+
+func tick(key Key) *statev1.Command { return stepCommand(key, "tick", "new", &statev1.Step{}) }
+
+func beginLong(l *log, key Key) {
+	l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.entry(slices.Repeat([]*statev1.Command{tick(key)}, 999)...)
+}
+
+func isOpen(s *Shard, key Key) bool {
+	c := s.records.cache[key]
+	return c != nil && c.open != nil
+}
+
+func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
+	key := Key{"default", "long"}
+	var dumps [][]byte
+	for _, memory := range []int{0, longRecordBytes} {
+		l, s := borrower(t, reserve.New(memory, func() {}))
+		beginLong(l, key)
+		writes := s.records.writes
+		for range 20 {
+			l.do(tick(key))
+		}
+		if written := s.records.writes - writes; isOpen(s, key) != (memory > 0) || (written == 0) != (memory > 0) {
+			t.Errorf("with a reserve of %d: open %t, written %d times", memory, isOpen(s, key), written)
+		}
+		if err := s.records.flush(); err != nil {
+			t.Fatal(err)
+		}
+		l.do(tick(key))
+		dumps = append(dumps, dump(t, s))
+	}
+	if !bytes.Equal(dumps[0], dumps[1]) {
+		t.Error("the loan has changed the state")
+	}
+}
+
+func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
+	key, recalls := Key{"default", "long"}, 0
+	shared := reserve.New(longRecordBytes, func() { recalls++ })
+	firstLog, first := borrower(t, shared)
+	secondLog, second := borrower(t, shared)
+	beginLong(firstLog, key)
+	beginLong(secondLog, key)
+	first.SetCacheBytes(8 << 10) // as its owner does after a recall
+	if !isOpen(first, key) || isOpen(second, key) || recalls != 1 {
+		t.Fatalf("both are busy: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
+	}
+	secondLog.now = secondLog.now.Add(time.Minute)
+	secondLog.do(tick(key))
+	first.SetCacheBytes(8 << 10)
+	secondLog.do(tick(key))
+	if isOpen(first, key) || !isOpen(second, key) || recalls != 2 {
+		t.Fatalf("the first is idle: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
+	}
+	if v, _ := first.Instance(key); v.Seq != 1000 {
+		t.Errorf("the idle instance is at step %d", v.Seq)
+	}
+}
+
+func TestBorrowedMemoryComesBack(t *testing.T) {
+	key := Key{"default", "long"}
+	for name, end := range map[string]func(*log, *Shard){
+		"the instance is deleted": func(l *log, _ *Shard) {
+			l.do(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: key.Proto()}}})
+		},
+		"a snapshot replaces the state": func(_ *log, s *Shard) {
+			if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"the shard is closed": func(_ *log, s *Shard) { s.records.borrowing.loan.End() },
+	} {
+		shared := reserve.New(longRecordBytes, func() {})
+		other := shared.Open()
+		l, s := borrower(t, shared)
+		beginLong(l, key)
+		if other.Resize(longRecordBytes, 0) {
+			t.Fatal("the shard has borrowed nothing")
+		}
+		end(l, s)
+		if !other.Resize(longRecordBytes, 0) {
+			t.Errorf("%s, and the reserve lacks memory", name)
+		}
+	}
+}
