@@ -2,11 +2,14 @@ package api
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -17,12 +20,30 @@ import (
 // Deviations returns the deviations of a shard that a request asks for, in its order. It does not apply the limit:
 // a deviation that is rare here may be frequent on other shards. Nor does it know which ones are reviewed.
 func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.DeviationInfo {
-	var list []*spexv1.DeviationInfo
-	for _, d := range machine.Deviations(req.GetNamespace(), req.GetSpec()) {
-		if asked(req, d.Spec.Version, d.Transition) {
-			list = append(list, Deviation(d))
-			list[len(list)-1].Course = triage.Spread(*d.Course, req.GetPeriods())
-		}
+	req = proto.CloneOf(cmp.Or(req, &spexv1.ListDeviationsRequest{}))
+	req.OnlyList = false
+	list, _ := SomeDeviations(machine, req, math.MaxInt, func(fsm.DeviationCount) {})
+	return list
+}
+
+// SomeDeviations is Deviations, but returns no more than most; cut is set if there are more. It also leaves out the deviations
+// that a request for only the list cannot show. It passes both to leftOut, which must call no machine.
+func SomeDeviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, most int, leftOut func(fsm.DeviationCount)) (list []*spexv1.DeviationInfo, cut bool) {
+	views, cut := machine.SelectDeviations(fsm.DeviationSelection{
+		Namespace: req.GetNamespace(), Spec: req.GetSpec(), Most: most,
+		Wants: func(key fsm.SpecKey, t model.Transition) bool {
+			shown := !req.GetOnlyList() || triage.Selects(req, ledger.Key{Spec: key.Name, Kind: ledger.Step, Transition: t})
+			return shown && asked(req, key.Version, t)
+		},
+		LeftOut: func(d fsm.DeviationCount) {
+			if asked(req, d.Spec.Version, d.Transition) {
+				leftOut(d)
+			}
+		},
+	})
+	for _, d := range views {
+		list = append(list, Deviation(d))
+		list[len(list)-1].Course = triage.Spread(*d.Course, req.GetPeriods())
 	}
 	if req.GetOccurrences() > 0 {
 		addOccurrences(machine, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
@@ -30,7 +51,7 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 		}))
 	}
 	sortDeviations(list, req.GetOrder(), urgentFirst)
-	return list
+	return list, cut
 }
 
 func asked(req *spexv1.ListDeviationsRequest, version uint64, t model.Transition) bool {

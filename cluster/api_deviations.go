@@ -9,6 +9,8 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -52,9 +54,46 @@ func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsReq
 	if n.catalog.machine.Cluster().Shards == 0 {
 		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
+	waiting, cancel := callctx.WithShare(ctx, 1, 2)
+	defer cancel()
+	leave, err := n.lists.Enter(waiting, n.replicas.expectedParts(req))
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	resp := n.deviationService().List(ctx, req)
 	boundDeviations(resp)
 	return resp, nil
+}
+
+// countPatience is how long counts wait for the shards. A shard that does not respond is a blind spot in them.
+const countPatience = 3 * time.Second
+
+// CountDeviations returns the counts of the list of a namespace. It asks the leaders, since a replica that is cut off would hide
+// deviations. It fails if ctx ends while other lists take the memory.
+func (n *Node) CountDeviations(ctx context.Context, namespace string) (triage.Counts, error) {
+	leave, err := n.lists.Enter(ctx, n.replicas.expectedParts(&spexv1.ListDeviationsRequest{Namespace: namespace}))
+	if err != nil {
+		return triage.Counts{}, err
+	}
+	defer leave()
+	ctx, cancel := context.WithTimeout(ctx, countPatience)
+	defer cancel()
+	return n.deviationService().Count(ctx, namespace), nil
+}
+
+// expectedParts estimates how many parts all shards send for a request, from the replicas on this node.
+func (set *replicaSet) expectedParts(req *spexv1.ListDeviationsRequest) int {
+	machines := set.openMachines()
+	namesSome := req.GetTransition() != nil || req.GetOnlyList() && len(req.GetIds()) > 0
+	if namesSome || len(machines) == 0 {
+		return 0
+	}
+	parts := 0
+	for _, m := range machines {
+		parts += m.Shard().CountDeviations(req.GetNamespace(), req.GetSpec())
+	}
+	return parts * int(set.node.catalog.machine.Cluster().Shards) / len(machines)
 }
 
 // MarkDeviations sets the state of deviations.

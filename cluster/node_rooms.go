@@ -103,6 +103,6 @@ func (n *Node) newReplicaSet() *replicaSet {
 	return newReplicaSet(replicaNode{
 		cfg: &n.cfg, log: n.log, ctx: n.ctx, catalog: n.catalog, host: n.host, groupConfig: n.groupConfig,
 		space: n.space, asker: n.asker, meter: &n.meter, transfer: n.TransferLeadership,
-		clock: n.clock, judge: n.judge, queries: &n.queries, deviations: n.deviations, leads: n.leads,
+		clock: n.clock, judge: n.judge, queries: &n.queries, deviations: n.deviations, lists: n.lists, leads: n.leads,
 	})
 }

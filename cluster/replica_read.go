@@ -136,14 +136,15 @@ func (historyTokens) Open(token string) (incarnation, seq uint64, ok bool) {
 	return 0, 0, false
 }
 
-// serveDeviations returns as many deviations as fit into one answer, the most frequent
+// serveDeviations returns as many deviations as fit into one answer and into the memory of a list, the most frequent
 // ones first. It does not apply the limit of the request: a deviation that is rare here
 // may be frequent on other shards.
 func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
 	if _, err := r.prepareRead(ctx, req.GetConsistency(), 0); err != nil {
 		return nil, err
 	}
-	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, r.node.clock.Now())
+	most := r.node.lists.Share(int(r.node.catalog.machine.Cluster().Shards))
+	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, most, r.node.clock.Now())
 	boundDeviations(resp)
 	return resp, nil
 }

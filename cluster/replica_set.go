@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/leadlog"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/node/workflows"
@@ -58,6 +59,7 @@ type replicaNode struct {
 	judge      *models.Judge
 	queries    *query.Cache
 	deviations *devlog.Log
+	lists      *deviations.Room
 	leads      *leadlog.Log
 }
 

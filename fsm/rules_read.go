@@ -114,8 +114,12 @@ type RuleView struct {
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, p := range s.sortedSpecs() {
-		if namespace != "" && p.key.Namespace != namespace || name != "" && p.key.Name != name {
+	versions := s.specsOf(namespace, name)
+	if namespace == "" {
+		versions = s.sortedSpecs()
+	}
+	for _, p := range versions {
+		if name != "" && p.key.Name != name {
 			continue
 		}
 		for i, c := range p.ruleCounts {

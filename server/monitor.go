@@ -12,15 +12,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server/metrics"
 )
 
@@ -29,6 +28,8 @@ type monitor struct {
 	listener net.Listener
 	registry *prometheus.Registry
 	server   *http.Server // nil until it serves
+	// counting has the goroutine that counts deviations after a scrape has asked for them.
+	counting sync.WaitGroup
 }
 
 // listenForMonitors opens the listener and makes the registry, so that all parts of the server can register
@@ -44,7 +45,7 @@ func (s *Server) listenForMonitors() error {
 	s.monitor = &monitor{listener: l, registry: prometheus.NewRegistry()}
 	s.monitor.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		guardedCollector{log: s.log, Collector: metrics.NewCollector(metrics.Node{
-			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Lists: s.lists, Certificates: s.certificateEnds, Syncs: s.syncs,
+			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Counts: s.deviationCounts(), Certificates: s.certificateEnds, Syncs: s.syncs,
 			LeadersApplied: s.leadersApplied,
 			LastBackup:     func() time.Time { return s.Node().LastBackup() },
 			Workflows:      func() workflows.Reading { return s.Node().Workflows() },
@@ -99,27 +100,15 @@ func (s *Server) models() []fsm.ModelStatus {
 	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
 }
 
-// lists asks the leaders, since a replica that is cut off would hide deviations. It waits only a moment:
-// a shard that does not respond is a blind spot in its list.
-func (s *Server) lists() map[string]*spexv1.ListDeviationsResponse {
-	const patience = 3 * time.Second
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
-	defer cancel()
-	var mu sync.Mutex
-	var reading panics.Group
-	all, n := map[string]*spexv1.ListDeviationsResponse{}, s.Node()
-	for _, namespace := range n.Decisions().Catalog.Namespaces() {
-		reading.Go(func() {
-			resp, _ := n.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
-				Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
-			}) // only a node without a catalog fails, and that does not lead it
-			mu.Lock()
-			defer mu.Unlock()
-			all[namespace] = resp
-		})
+// deviationCounts returns the function from which a scrape gets the counts of the deviations.
+func (s *Server) deviationCounts() func() map[string]triage.Counts {
+	keeper := &deviations.Keeper{Go: s.monitor.counting.Go, Count: func(ctx context.Context, namespace string) (triage.Counts, error) {
+		return s.Node().CountDeviations(ctx, namespace)
+	}}
+	return func() map[string]triage.Counts {
+		n := s.Node()
+		return keeper.Read(s.ctx, n.Decisions().Catalog.Namespaces(), n.ShardCount())
 	}
-	reading.Wait()
-	return all
 }
 
 func (s *Server) syncs() prometheus.Metric { return s.store.SyncNanoseconds() }
@@ -155,4 +144,5 @@ func (m *monitor) close(ctx context.Context) {
 	if err := m.server.Shutdown(ctx); err != nil {
 		_ = m.server.Close()
 	}
+	m.counting.Wait()
 }

@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -107,7 +108,7 @@ func (e *engine) deviations() deviations.Service {
 	return deviations.Service{
 		Catalog: e.catalog, Now: e.opts.Now,
 		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
-			return deviations.Answers{Shards: []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, e.opts.Now())}}
+			return deviations.Answers{Shards: []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, math.MaxInt, e.opts.Now())}}
 		},
 		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
 			results := make(chan *fsm.CatalogResult, 1) // the loop may go on after ctx has ended

@@ -16,35 +16,25 @@ var (
 
 // lists reports the list of deviations of each namespace.
 func lists(all map[string]*spexv1.ListDeviationsResponse, gauge func(*prometheus.Desc, float64, ...string)) {
-	type series struct {
-		desc              *prometheus.Desc
-		spec, kind, state string
-	}
 	for namespace, resp := range all {
-		counts := map[series]float64{}
-		for _, c := range resp.GetChecked() {
-			counts[series{desc: deviationsFailing, spec: c.GetSpec()}] = 0
+		listCounts(namespace, triage.CountsOf(resp), gauge)
+	}
+}
+
+// listCounts reports the counts of the list of a namespace.
+func listCounts(namespace string, counts triage.Counts, gauge func(*prometheus.Desc, float64, ...string)) {
+	report := func(desc *prometheus.Desc, n int, spec string, labels ...string) {
+		if spec != protocol.DrillSpec {
+			gauge(desc, float64(n), append([]string{namespace, spec}, labels...)...)
 		}
-		for _, d := range resp.GetList() {
-			counts[series{deviationsByState, d.GetSpec(), d.GetKind(), d.GetState()}]++
-			counts[series{desc: deviationsFailing, spec: d.GetSpec()}] += one(d.GetFails())
-		}
-		for _, b := range resp.GetBlindSpots() {
-			counts[series{desc: blindSpots, spec: b.GetSpec(), kind: b.GetKind()}]++
-		}
-		if resp.GetListTruncated() { // the counts lack what had no room
-			counts[series{desc: blindSpots, kind: triage.Truncated}] = 1
-		}
-		for s, n := range counts {
-			labels := []string{namespace, s.spec}
-			for _, more := range []string{s.kind, s.state} {
-				if more != "" {
-					labels = append(labels, more)
-				}
-			}
-			if s.spec != protocol.DrillSpec {
-				gauge(s.desc, n, labels...)
-			}
-		}
+	}
+	for class, n := range counts.Deviations {
+		report(deviationsByState, n, class.Spec, class.Kind, class.State)
+	}
+	for spec, n := range counts.Failing {
+		report(deviationsFailing, n, spec)
+	}
+	for class, n := range counts.BlindSpots {
+		report(blindSpots, n, class.Spec, class.Kind)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
+	"github.com/spexio/spex/internal/verdict/triage"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -28,6 +29,8 @@ type Node struct {
 	Models func() []fsm.ModelStatus
 	// Lists returns the list of deviations of each namespace. It is called only on the leader of the catalog, and may be nil.
 	Lists func() map[string]*spexv1.ListDeviationsResponse
+	// Counts takes the place of Lists if it is set, and returns only the counts of each list.
+	Counts func() map[string]triage.Counts
 	// Workflows returns the counts of all specifications. It may be nil.
 	Workflows func() workflows.Reading
 	// Certificates returns when the certificates of each listener end, by the callers of the listener.
@@ -143,7 +146,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(voters, float64(len(g.GetVoters())), group)
 		if g.GetGroup() == store.CatalogGroup {
 			c.deviations(gauge)
-			if c.node.Lists != nil {
+			if c.node.Counts != nil {
+				for namespace, counts := range c.node.Counts() {
+					listCounts(namespace, counts, gauge)
+				}
+			} else if c.node.Lists != nil {
 				lists(c.node.Lists(), gauge)
 			}
 			continue

@@ -42,13 +42,40 @@ type Answers struct {
 
 // List returns the deviations that a request asks for, and what was not checked.
 func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *spexv1.ListDeviationsResponse {
-	now, namespace := s.Now(), req.GetNamespace()
+	now := s.Now()
 	req = proto.CloneOf(req)
 	req.Periods = triage.Periods(req, now)
+	resp, f := s.gather(ctx, req)
+	triage.List(resp, req, f, now)
+
+	if resp.Rules = f.Rules; !req.GetOnlyList() {
+		resp.Deviations = api.SelectDeviations(f.Steps, req)
+		resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(f.Steps) > len(resp.Deviations)
+		for _, d := range resp.Deviations {
+			d.Course = nil
+		}
+	}
+	api.SetOverflow(resp, f.Overflow)
+	return resp
+}
+
+// Count returns the counts of the list of a namespace, without making the list.
+func (s Service) Count(ctx context.Context, namespace string) triage.Counts {
+	now := s.Now()
+	req := &spexv1.ListDeviationsRequest{Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE}
+	req.Periods = triage.Periods(req, now)
+	req.Periods.Count = 0 // no courses
+	resp, f := s.gather(ctx, req)
+	return triage.Count(resp.GetFailures(), req, f, now)
+}
+
+// gather asks the shards and the catalog. The response only says which shards failed, and whether one had more than it sent.
+func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, triage.Findings) {
+	namespace := req.GetNamespace()
 	got := s.Ask(ctx, req)
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
-	f := triage.Findings{OldCatalog: got.OldCatalog}
+	f := triage.Findings{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList()}
 	for _, a := range answers {
 		if a.GetSummary() == nil {
 			f.TakeEarlier(a.GetRules())
@@ -76,17 +103,7 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 		api.Note(s.Catalog, fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
 	}
 	s.addSpecs(ctx, &f, req)
-	triage.List(resp, req, f, now)
-
-	if resp.Rules = f.Rules; !req.GetOnlyList() {
-		resp.Deviations = api.SelectDeviations(f.Steps, req)
-		resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(f.Steps) > len(resp.Deviations)
-		for _, d := range resp.Deviations {
-			d.Course = nil
-		}
-	}
-	api.SetOverflow(resp, f.Overflow)
-	return resp
+	return resp, f
 }
 
 // withoutHidden leaves out what a version has of a deviation if that is hidden on all shards, so that counts do not depend on placement.

@@ -21,9 +21,12 @@ import (
 )
 
 // OfShard returns what one shard has for a request. It does not apply the limit: a deviation that is rare here may be frequent
-// on other shards. The catalog may be a little old.
-func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.ListDeviationsResponse {
-	resp := &spexv1.ListDeviationsResponse{Deviations: api.Deviations(shard, req), Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
+// on other shards. But it returns no more than most deviating steps, and as many other parts; the response says if it lacks some.
+// The catalog may be a little old.
+func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
+	resp := &spexv1.ListDeviationsResponse{Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
+	leftOut := leftOutSteps{req: req, versions: map[fsm.SpecKey]reader{}}
+	resp.Deviations, resp.Truncated = api.SomeDeviations(shard, req, most, leftOut.count)
 	if req.GetPeriods() == nil { // a node of an earlier release asks
 		return resp
 	}
@@ -37,6 +40,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	if !complete {
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
 	}
+	var listed []*ledger.Entry
 	for _, e := range entries {
 		switch why, dropped := e.Dropped(); {
 		case dropped:
@@ -45,7 +49,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			}
 		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
 		case e.Kind != ledger.Unchecked:
-			resp.List = append(resp.List, r.part(e))
+			listed = append(listed, e)
 		case len(e.Recent) > 0 && e.Rule == "":
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0])})
 		case len(e.Recent) > 0:
@@ -54,9 +58,10 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			})
 		}
 	}
+	r.addParts(catalog, resp, listed, most)
 	r.countSteps(catalog, resp, now)
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
-	resp.Checked = slices.Collect(maps.Values(r.checked))
+	resp.Checked = slices.AppendSeq(leftOut.checked(catalog), maps.Values(r.checked))
 	return resp
 }
 
@@ -167,41 +172,55 @@ func (r reader) of(name string) *spexv1.Checked {
 // countSteps finds out how many steps the shard has checked. The tallies have the steps that were ok, and the deviations all others.
 func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
 	namespace, ranged := r.req.GetNamespace(), r.req.GetSince() != nil || r.req.GetUntil() != nil
-	add := func(name, action string, all, inTime uint64, last int64) {
-		c := r.of(name)
-		if c.LastStepTime = triage.Timestamp(max(api.UnixNanos(c.LastStepTime), last)); action == spec.Initialisation {
-			c.Instances += all
-		}
-		if !ranged {
-			c.Steps += all
-		} else if last >= api.UnixNanos(r.req.GetSince()) {
-			c.Steps += inTime
-		}
-	}
 	for _, v := range catalog.Specs(namespace) {
 		if first := v.Key; cmp.Or(r.req.GetSpec(), first.Name) == first.Name {
 			first.Version = catalog.FirstVersion(first)
 			for _, t := range r.shard.Tallies(first, ranged, now) {
 				if action := t.GetTransition().GetAction(); action != spec.Internal {
-					add(first.Name, action, t.GetCount(), r.inTime(t, now), t.GetLastTime())
+					r.add(first.Name, action, t.GetCount(), r.inTime(t, now), t.GetLastTime())
 				}
 			}
 		}
 	}
 	for _, d := range slices.Concat(resp.Deviations, resp.List) {
-		all, last := triage.Seen(d)
-		counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
-		if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.SpecVersion}, last) {
-			var inTime int64
-			for _, n := range d.Course {
-				inTime += n
-			}
-			add(d.Spec, d.GetTransition().GetAction(), all, uint64(max(inTime, 0)), last)
-		}
+		r.countPart(catalog, d)
 	}
 	for _, o := range resp.Overflow {
-		add(o.Spec, "", o.Steps, 0, api.UnixNanos(o.LastStoredTime))
+		r.add(o.Spec, "", o.Steps, 0, api.UnixNanos(o.LastStoredTime))
 	}
+}
+
+// add counts checked steps, of which inTime came in the time of the request.
+func (r reader) add(name, action string, all, inTime uint64, last int64) {
+	c := r.of(name)
+	if last > api.UnixNanos(c.LastStepTime) {
+		c.LastStepTime = triage.Timestamp(last)
+	}
+	if action == spec.Initialisation {
+		c.Instances += all
+	}
+	if r.req.GetSince() == nil && r.req.GetUntil() == nil {
+		c.Steps += all
+	} else if last >= api.UnixNanos(r.req.GetSince()) {
+		c.Steps += inTime
+	}
+}
+
+// countPart counts the steps of a part, unless another part or a tally has them.
+func (r reader) countPart(catalog *fsm.Catalog, d *spexv1.DeviationInfo) {
+	all, last := triage.Seen(d)
+	counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
+	if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: d.Spec, Version: d.SpecVersion}, last) {
+		r.add(d.Spec, d.GetTransition().GetAction(), all, sumOf(d.Course), last)
+	}
+}
+
+func sumOf(course []int64) uint64 {
+	var sum int64
+	for _, n := range course {
+		sum += n
+	}
+	return uint64(max(sum, 0))
 }
 
 // countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach.

@@ -93,7 +93,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		add(ShardSilent, "", uint64(n), "%s did not respond: see 'spex cluster status'.", wording.Count(n, "shard"))
 	}
 	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Truncated }) {
-		add(Truncated, "", 0, "There are too many distinct deviations for one response: ask for one specification at a time.")
+		add(Truncated, "", 0, "There are too many distinct deviations for one response: ask for one specification at a time, or give the nodes more memory.")
 	}
 	if f.OldCatalog {
 		add(OldCatalog, "", 0, "The newest specifications and states of deviations could not be read: see 'spex cluster status'.")

@@ -61,6 +61,8 @@ type Findings struct {
 	Uncounted bool
 	// OldCatalog is set if Specs may lack the newest versions and decisions.
 	OldCatalog bool
+	// SpareSteps is set if the caller has no further use for Steps. Then List changes them too, and needs half the memory.
+	SpareSteps bool
 }
 
 // List adds the list, and what stands beside it, to a response that has its failures. The request is valid.
@@ -104,7 +106,9 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 		}
 	}
 	for _, d := range f.Steps {
-		d = proto.CloneOf(d)
+		if !f.SpareSteps {
+			d = proto.CloneOf(d)
+		}
 		d.Id, d.Kind = ID(StepKey(d)), Step
 		add(d)
 	}
@@ -149,6 +153,14 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 func asked(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 	return (len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), d.Id)) && (len(req.GetKinds()) == 0 || slices.Contains(req.GetKinds(), d.Kind)) &&
 		(req.GetRule() == "" || req.GetRule() == d.Rule) && (req.GetTransition() == nil || d.Kind == Step && proto.Equal(req.GetTransition(), d.Transition))
+}
+
+// Selects reports whether the ids and the kinds of a request admit the deviation with a key.
+func Selects(req *spexv1.ListDeviationsRequest, k ledger.Key) bool {
+	if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), kindOf(k)) {
+		return false
+	}
+	return len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), ID(k))
 }
 
 // inTime reports whether a deviation may have happened in the time of a request.

@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
+)
+
+// DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
+// shard, so they must call no machine.
+type DeviationSelection struct {
+	// Spec is empty for all specifications of the namespace.
+	Namespace, Spec string
+	// Wants, if set, reports whether the reader has a use for a deviation.
+	Wants func(SpecKey, model.Transition) bool
+	// Most bounds the deviations. The worst stay, then the most frequent, then the latest.
+	Most int
+	// LeftOut, if set, hears of each deviation that is not wanted or has no room.
+	LeftOut func(DeviationCount)
+}
+
+// DeviationCount is what a deviation adds to the number of checked steps.
+type DeviationCount struct {
+	Spec       SpecKey
+	Transition model.Transition
+	// Steps includes the consequences. LastStored is in Unix nanoseconds.
+	Steps      uint64
+	LastStored int64
+	Course     ledger.Course
+}
+
+// selected is a deviation with its version.
+type selected struct {
+	*deviation
+	version  *specState
+	severity int
+}
+
+// SelectDeviations is Deviations with a bound on memory. cut is set if a wanted deviation had no room.
+func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
+	// The explanations are made from copies, so that thousands of them do not delay Apply.
+	copies, cut := s.copyDeviations(sel)
+	list = slices.Grow(list, len(copies))
+	for _, d := range copies {
+		list = append(list, d.version.deviationView(d.deviation))
+	}
+	return list, cut
+}
+
+func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selected, cut bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, p := range s.specsOf(sel.Namespace, sel.Spec) {
+		if p.deviations.Len() == 0 {
+			continue
+		}
+		version := new(*p)
+		kept = slices.Grow(kept, p.deviations.Len())
+		p.deviations.Scan(func(d *deviation) bool {
+			if sel.Wants == nil || sel.Wants(p.key, d.t) {
+				kept = append(kept, selected{deviation: d, version: version})
+			} else {
+				sel.leaveOut(p.key, d)
+			}
+			return true
+		})
+		if len(kept) > sel.Most {
+			kept, cut = sel.cut(kept), true
+		}
+	}
+	for i := range kept {
+		kept[i].deviation = new(*kept[i].deviation)
+	}
+	return kept, cut
+}
+
+// cut returns the deviations that have room.
+func (sel DeviationSelection) cut(all []selected) []selected {
+	for i, d := range all {
+		all[i].severity = conformance.Severity(d.version.listedAs(d.deviation))
+	}
+	slices.SortFunc(all, func(a, b selected) int {
+		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.count, a.count), cmp.Compare(b.lastStored(), a.lastStored())); c != 0 {
+			return c
+		}
+		return cmp.Or(model.Compare(a.t, b.t), a.version.key.Compare(b.version.key))
+	})
+	for _, d := range all[sel.Most:] {
+		sel.leaveOut(d.version.key, d.deviation)
+	}
+	return all[:sel.Most]
+}
+
+func (sel DeviationSelection) leaveOut(key SpecKey, d *deviation) {
+	if sel.LeftOut != nil {
+		sel.LeftOut(DeviationCount{Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.course})
+	}
+}
+
+// specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
+func (s *Shard) specsOf(namespace, name string) (list []*specState) {
+	for key, p := range s.specs {
+		if key.Namespace == namespace && (name == "" || key.Name == name) {
+			list = append(list, p)
+		}
+	}
+	slices.SortFunc(list, func(a, b *specState) int { return a.key.Compare(b.key) })
+	return list
+}
+
+// CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
+func (s *Shard) CountDeviations(namespace, spec string) (n int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, p := range s.specsOf(namespace, spec) {
+		n += p.deviations.Len()
+	}
+	if s.level >= feature.Ledger {
+		n += len(s.ledger.Of(namespace, spec))
+	}
+	return n
+}

@@ -1,0 +1,66 @@
+package deviations
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// leftOutSteps counts the steps of the deviations that a shard does not send. They were checked all the same.
+type leftOutSteps struct {
+	req      *spexv1.ListDeviationsRequest
+	versions map[fsm.SpecKey]reader
+}
+
+func (l leftOutSteps) count(d fsm.DeviationCount) {
+	r, known := l.versions[d.Spec]
+	if !known {
+		r = reader{req: l.req, checked: map[string]*spexv1.Checked{}}
+		l.versions[d.Spec] = r
+	}
+	var inTime uint64
+	if l.req.GetSince() != nil || l.req.GetUntil() != nil {
+		inTime = sumOf(triage.Spread(d.Course, l.req.GetPeriods()))
+	}
+	r.add(d.Spec.Name, d.Transition.Action, d.Steps, inTime, d.LastStored)
+}
+
+// checked returns the counts of the versions that are not deleted.
+func (l leftOutSteps) checked(catalog *fsm.Catalog) (list []*spexv1.Checked) {
+	for key, r := range l.versions {
+		if !catalog.Deleted(key) {
+			list = slices.AppendSeq(list, maps.Values(r.checked))
+		}
+	}
+	return list
+}
+
+// addParts adds the parts of up to most entries to a response. If there are more, the entries that the request selects stay, and
+// of them the most frequent.
+func (r reader) addParts(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, most int) {
+	if len(entries) > most {
+		var selected, others []*ledger.Entry
+		for _, e := range entries {
+			if triage.Selects(r.req, e.Key) {
+				selected = append(selected, e)
+			} else {
+				others = append(others, e)
+			}
+		}
+		slices.SortStableFunc(selected, func(a, b *ledger.Entry) int { return cmp.Compare(b.Count, a.Count) })
+		entries, resp.ListTruncated = append(selected, others...), len(selected) > most
+	}
+	for i, e := range entries {
+		switch {
+		case i < most:
+			resp.List = append(resp.List, r.part(e))
+		case e.Kind == ledger.Step:
+			r.countPart(catalog, r.part(e))
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package triage
+
+import (
+	"time"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Class is what deviations or blind spots are counted by. A blind spot has no state.
+type Class struct{ Spec, Kind, State string }
+
+// Counts is all that monitors see of the list of a namespace. Its size does not depend on the number of deviations.
+type Counts struct {
+	Deviations, BlindSpots map[Class]int
+	// Failing counts the deviations that fail a gate, by specification. It also has the specifications without any.
+	Failing map[string]int
+}
+
+// Count is List for a caller that needs only the counts of a request without filters. It neither sorts nor describes the
+// deviations, and has no limit.
+func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) Counts {
+	resp := &spexv1.ListDeviationsResponse{Failures: failures, Checked: f.checked()}
+	resp.List = f.deviations(resp.Checked, now)
+	resp.BlindSpots = f.blindSpots(resp, req, now)
+	return CountsOf(resp)
+}
+
+// CountsOf counts a list.
+func CountsOf(resp *spexv1.ListDeviationsResponse) Counts {
+	c := Counts{Deviations: map[Class]int{}, BlindSpots: map[Class]int{}, Failing: map[string]int{}}
+	for _, checked := range resp.GetChecked() {
+		c.Failing[checked.GetSpec()] = 0
+	}
+	for _, d := range resp.GetList() {
+		c.Deviations[Class{d.GetSpec(), d.GetKind(), d.GetState()}]++
+		fails := 0
+		if d.GetFails() {
+			fails = 1
+		}
+		c.Failing[d.GetSpec()] += fails
+	}
+	for _, b := range resp.GetBlindSpots() {
+		c.BlindSpots[Class{Spec: b.GetSpec(), Kind: b.GetKind()}]++
+	}
+	if resp.GetListTruncated() { // the counts lack what had no room
+		c.BlindSpots[Class{Kind: Truncated}] = 1
+	}
+	return c
+}

@@ -1,0 +1,172 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/cluster/memwatch"
+	"github.com/spexio/spex/internal/testkit/allocated"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/shard"
+	"github.com/spexio/spex/spec"
+)
+
+// smallNode is a node that divides 24 MiB among two shards, with a specification "loop" whose instances can tick for ever.
+type smallNode struct {
+	*testing.T
+	server *Server
+	client *client.Client
+}
+
+func startSmallNode(t *testing.T) smallNode {
+	s, err := Start(Config{
+		Name: "n1", ClusterName: "test", DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", MetricsListen: "127.0.0.1:0",
+		Expect: 1, Shards: 2, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(), Memory: memwatch.Config{TotalBytes: 24 << 20},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Close(context.Background()) })
+	if err := s.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{s.Addr()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	const loop = "name: loop\nmodel: specification\nhistory_limit: 100000\ntransitions: [[on, tick, on]]\n"
+	if _, err := c.ApplyYAML(t.Context(), "loop.yaml", []byte(loop)); err != nil {
+		t.Fatal(err)
+	}
+	return smallNode{t, s, c}
+}
+
+func (n smallNode) begin(id string) {
+	if _, err := n.client.Init(n.Context(), "loop", id); err != nil {
+		n.Fatal(err)
+	}
+}
+
+// send stores the steps with the numbers from first to before end.
+func (n smallNode) send(first, end int, step func(int) *spexv1.TransitionRequest) {
+	var steps []*spexv1.TransitionRequest
+	for i := first; i < end; i++ {
+		steps = append(steps, step(i))
+	}
+	for batch := range slices.Chunk(steps, spec.MaxBatch) {
+		results, err := n.client.TransitionBatch(n.Context(), batch)
+		if err != nil {
+			n.Fatal(err)
+		}
+		for _, r := range results {
+			if r.GetResponse() == nil {
+				n.Fatal(r)
+			}
+		}
+	}
+}
+
+func (n smallNode) list(req *spexv1.ListDeviationsRequest) *spexv1.ListDeviationsResponse {
+	req.OnlyList = true
+	resp, err := n.client.FindDeviations(n.Context(), req)
+	if err != nil {
+		n.Fatal(err)
+	}
+	return resp
+}
+
+func (n smallNode) scrape() string {
+	w := httptest.NewRecorder()
+	n.server.monitor.server.Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	return w.Body.String()
+}
+
+// The long instance takes 2 MB, and the cache of its shard has room for a quarter of that.
+func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
+	n := startSmallNode(t)
+	tick := func(id string) func(int) *spexv1.TransitionRequest {
+		return func(int) *spexv1.TransitionRequest {
+			return &spexv1.TransitionRequest{Id: id, Action: "tick", Data: map[string]string{"note": strings.Repeat("x", 200)}}
+		}
+	}
+	n.begin("long")
+	n.begin("short")
+	n.send(0, 7000, tick("long"))
+	cost := func(id string) int {
+		var costs []int
+		for range 21 {
+			costs = append(costs, allocated.By(func() { n.send(0, 1, tick(id)) }))
+		}
+		slices.Sort(costs)
+		return costs[len(costs)/2]
+	}
+	if long, short := cost("long"), cost("short"); long > 3*short {
+		t.Errorf("a step allocates %d bytes for the long instance, and %d for the short one", long, short)
+	}
+}
+
+// A program puts numbers into its actions. The node has room for a list of 1,024 deviations.
+func TestListsAndScrapesDoNotGrowWithAFloodOfDeviations(t *testing.T) {
+	const instances, few, many = 40, 1600, 12_000
+	n := startSmallNode(t)
+	for i := range instances {
+		n.begin(fmt.Sprint("i", i))
+	}
+	retry := func(i int) *spexv1.TransitionRequest {
+		return &spexv1.TransitionRequest{Id: fmt.Sprint("i", i%instances), Action: fmt.Sprint("retry-", i), ToState: "on"}
+	}
+	idOf := func(i int) string {
+		return triage.ID(ledger.Key{Spec: "loop", Kind: ledger.Step, Transition: model.Transition{From: "on", Action: retry(i).Action, To: "on"}})
+	}
+	least := func(f func()) int { return min(allocated.By(f), allocated.By(f), allocated.By(f)) }
+	quietScrape := least(func() { n.scrape() })
+
+	n.send(0, few, retry)
+	var resp *spexv1.ListDeviationsResponse
+	list := func() { resp = n.list(&spexv1.ListDeviationsRequest{Limit: 10}) }
+	before := least(list)
+	n.send(few, many, retry)
+	n.send(0, 3, func(int) *spexv1.TransitionRequest { return retry(5) })
+	if after := least(list); after > 2*before {
+		t.Errorf("a list allocates %d bytes with %d deviations, and %d with %d", before, few, after, many)
+	}
+
+	// The list says that it is cut, shows the most frequent deviation, and counts all steps.
+	if triage.Incomplete(resp).GetKind() != triage.Truncated || resp.GetSummary().GetGate() == "" {
+		t.Errorf("the summary is %v", resp.GetSummary())
+	}
+	if first := resp.GetList()[0]; first.GetId() != idOf(5) || first.GetCount() != 4 {
+		t.Errorf("the first deviation is %v", first)
+	}
+	const steps = instances + many + 3
+	if got := resp.GetChecked()[0].GetSteps(); got != steps {
+		t.Errorf("%d steps are counted, want %d", got, steps)
+	}
+	// A deviation that had no room is still found by its id.
+	one := n.list(&spexv1.ListDeviationsRequest{Ids: []string{idOf(0)}})
+	if len(one.GetList()) != 1 || triage.Incomplete(one) != nil || one.GetChecked()[0].GetSteps() != steps {
+		t.Errorf("the oldest deviation: %v", one)
+	}
+
+	for _, want := range []string{
+		`spex_deviations_failing{namespace="default",specification="loop"} 1024`,
+		`spex_blind_spots{kind="truncated",namespace="default",specification=""} 1`,
+	} {
+		if !strings.Contains(n.scrape(), want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+	}
+	if used := least(func() { n.scrape() }); used > quietScrape+before/4 {
+		t.Errorf("a scrape allocates %d bytes, and %d without deviations; a list takes %d", used, quietScrape, before)
+	}
+}
