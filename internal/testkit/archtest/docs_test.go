@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
 	"github.com/spexio/spex/shard"
@@ -101,6 +102,8 @@ var limits = map[string]any{
 	"query.MaxPageCost":             query.MaxPageCost,
 	"query.MaxExamined":             query.MaxExamined,
 	"transport.MaxRequestBytes":     transport.MaxRequestBytes,
+	"protocol.MaxRequestElements":   protocol.MaxRequestElements,
+	"protocol.MaxBatchElements":     protocol.MaxBatchElements,
 	"transport.MaxResponseBytes":    transport.MaxResponseBytes,
 	"transport.MaxConnections":      transport.MaxConnections,
 	"transport.MaxConnectionCalls":  transport.MaxConnectionCalls,
