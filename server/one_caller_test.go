@@ -20,17 +20,18 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// smallNode is a node that divides 24 MiB among two shards, with a specification "loop" whose instances can tick for ever.
+// smallNode is a node that has 24 MiB and two shards, with a specification "loop" whose instances can tick for ever.
 type smallNode struct {
 	*testing.T
 	server *Server
 	client *client.Client
 }
 
-func startSmallNode(t *testing.T) smallNode {
+func startSmallNode(t *testing.T, instanceCache int64) smallNode {
 	s, err := Start(Config{
 		Name: "n1", ClusterName: "test", DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", MetricsListen: "127.0.0.1:0",
 		Expect: 1, Shards: 2, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(), Memory: memwatch.Config{TotalBytes: 24 << 20},
+		InstanceCacheBytes: instanceCache,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -91,17 +92,17 @@ func (n smallNode) scrape() string {
 	return w.Body.String()
 }
 
-// The long instance takes 2 MB, and the cache of its shard has room for a quarter of that.
+// The long instance has 1 MB of data, which is more than the cache of its shard holds.
 func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
-	n := startSmallNode(t)
+	n := startSmallNode(t, 3<<20)
 	tick := func(id string) func(int) *spexv1.TransitionRequest {
 		return func(int) *spexv1.TransitionRequest {
-			return &spexv1.TransitionRequest{Id: id, Action: "tick", Data: map[string]string{"note": strings.Repeat("x", 200)}}
+			return &spexv1.TransitionRequest{Id: id, Action: "tick", Data: map[string]string{"note": strings.Repeat("x", 900)}}
 		}
 	}
 	n.begin("long")
 	n.begin("short")
-	n.send(0, 7000, tick("long"))
+	n.send(0, 1200, tick("long"))
 	cost := func(id string) int {
 		var costs []int
 		for range 21 {
@@ -117,11 +118,11 @@ func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
 
 // A program puts numbers into its actions. The node has room for a list of 1,024 deviations.
 func TestListsAndScrapesDoNotGrowWithAFloodOfDeviations(t *testing.T) {
-	const instances, few, many = 40, 1600, 12_000
-	n := startSmallNode(t)
-	for i := range instances {
-		n.begin(fmt.Sprint("i", i))
-	}
+	const instances, few, many = 500, 1600, 10_000
+	n := startSmallNode(t, 64<<20)
+	n.send(0, instances, func(i int) *spexv1.TransitionRequest {
+		return &spexv1.TransitionRequest{Spec: "loop", Id: fmt.Sprint("i", i), Begins: true, Action: "tick"}
+	})
 	retry := func(i int) *spexv1.TransitionRequest {
 		return &spexv1.TransitionRequest{Id: fmt.Sprint("i", i%instances), Action: fmt.Sprint("retry-", i), ToState: "on"}
 	}
@@ -148,7 +149,7 @@ func TestListsAndScrapesDoNotGrowWithAFloodOfDeviations(t *testing.T) {
 	if first := resp.GetList()[0]; first.GetId() != idOf(5) || first.GetCount() != 4 {
 		t.Errorf("the first deviation is %v", first)
 	}
-	const steps = instances + many + 3
+	const steps = 2*instances + many + 3
 	if got := resp.GetChecked()[0].GetSteps(); got != steps {
 		t.Errorf("%d steps are counted, want %d", got, steps)
 	}
