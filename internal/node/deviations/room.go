@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// memoryPerPart is how much memory a node must have for each part that one list reads. A part takes a tenth of that.
-	memoryPerPart = 24 << 10
+	// MemoryPerPart is how much memory a node must have for each part that one list reads. A part takes a tenth of that.
+	MemoryPerPart = 24 << 10
 	// usualMemory stands for a memory that is not known.
 	usualMemory = 4 << 30
 	// minShare is how many parts each shard may send in any case.
@@ -28,7 +28,7 @@ type Room struct {
 
 // NewRoom returns the room of a node with so many bytes of memory; 0 means that this is unknown.
 func NewRoom(memory uint64) *Room {
-	parts := max(int(cmp.Or(memory, usualMemory)/memoryPerPart), places)
+	parts := max(int(cmp.Or(memory, usualMemory)/MemoryPerPart), places)
 	return &Room{parts: parts, entering: make(chan struct{}, 1), taken: make(chan struct{}, places)}
 }
 

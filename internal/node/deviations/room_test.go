@@ -17,7 +17,7 @@ import (
 
 func TestLongListsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		room := NewRoom(6400 * memoryPerPart)
+		room := NewRoom(6400 * MemoryPerPart)
 		enter := func(parts int, fits bool) func() {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
@@ -85,6 +86,7 @@ var limits = map[string]any{
 	"api.MaxStateCounts":            api.MaxStateCounts,
 	"api.DefaultDeviations":         api.DefaultDeviations,
 	"api.MaxDeviationIDs":           api.MaxDeviationIDs,
+	"deviations.MemoryPerPart":      deviations.MemoryPerPart,
 	"api.MaxOccurrences":            api.MaxOccurrences,
 	"api.MaxModelEvents":            api.MaxModelEvents,
 	"api.MaxWatchSpecs":             api.MaxWatchSpecs,
