@@ -26,7 +26,8 @@
 // Settings.Stabilise, it gets a vote. If the old node leads the shard, it transfers the leadership.
 // Raft removes the old node. Then the placement table drops the old node, and only then the old
 // node deletes its state. Only between the new vote and the removal does a shard have one voter
-// more than asked for.
+// more than asked for. If the old node cannot be reached, it loses its vote just before the new
+// replica gets one, so that the group never depends on the new node (see beforeVote).
 //
 // The planner never makes these changes: a change after which fewer voters keep up with their
 // leader than a majority needs; the removal of a voter that keeps up while another voter does not,

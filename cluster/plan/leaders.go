@@ -62,6 +62,7 @@ func (p *planner) mayLead(g *Group, target []string) []string {
 		case id == g.Leader:
 			ids = append(ids, id)
 		case !r.Reachable || r.CaughtUpFor <= 0 || !n.Alive || n.Away:
+		case n.TransferPause > 0:
 		case n.NotReady != "":
 			starting = append(starting, id)
 		default:

@@ -54,7 +54,7 @@ func (p *planner) choose(steps []step) (changes []Change, waiting []Waiting) {
 		}
 	}
 	var ready []step
-	waiting = p.silent()
+	waiting = append(p.silent(), p.pausedHeirs()...)
 	for _, st := range merge(steps) {
 		if st.flows {
 			moving++
@@ -105,6 +105,18 @@ func (p *planner) silent() []Waiting {
 			why = p.label(id) + " " + p.condition(id) + ": it is replaced only by " + p.removeCommand(id) + ", as dead-after is off"
 		}
 		waiting = append(waiting, Waiting{Node: id, Why: why})
+	}
+	return waiting
+}
+
+// pausedHeirs returns a Waiting for each node that gets no leadership for now.
+func (p *planner) pausedHeirs() []Waiting {
+	var waiting []Waiting
+	for _, id := range p.eligible {
+		if n := p.nodes[id]; n.Alive && n.TransferPause > 0 {
+			why := p.label(id) + " gets no leadership for " + length(n.TransferPause) + ", since a transfer to it failed: if that repeats, check that it can call the other nodes"
+			waiting = append(waiting, Waiting{Node: id, Why: why})
+		}
 	}
 	return waiting
 }

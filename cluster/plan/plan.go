@@ -61,6 +61,8 @@ type Node struct {
 	// NotReady is what the node waits for before it serves clients, "" if it serves. Leaderships are
 	// not moved to it while another node can lead.
 	NotReady string
+	// TransferPause is for how much longer the node gets no leadership, because a transfer to it has failed.
+	TransferPause time.Duration
 	// Full reports that the node has stopped its shards for lack of disk space, and did not recover
 	// soon. Its replicas of shards are replaced, as those of a dead node.
 	Full bool

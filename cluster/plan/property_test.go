@@ -23,7 +23,7 @@ func TestEveryChangeIsSafeAndAllEndsWell(t *testing.T) {
 		w.lossy = true
 		for range rapid.IntRange(0, 60).Draw(t, "rounds") {
 			if rapid.IntRange(0, 3).Draw(t, "fault?") == 0 {
-				w.disturb(rapid.IntRange(0, 14).Draw(t, "fault"))
+				w.disturb(rapid.IntRange(0, 15).Draw(t, "fault"))
 			}
 			w.round(t)
 			w.tick(time.Duration(rapid.IntRange(0, 20).Draw(t, "seconds")) * time.Second)
@@ -105,6 +105,8 @@ func (w *world) disturb(kind int) {
 		if len(w.s.Nodes) < 12 {
 			w.loseDisk(n)
 		}
+	case 15:
+		n.TransferPause = time.Minute - n.TransferPause
 	}
 	w.settle()
 }
@@ -126,6 +128,7 @@ func (w *world) heal() {
 	for i := range w.s.Nodes {
 		n := &w.s.Nodes[i]
 		n.Alive, n.SilentFor, n.Away, n.Full, n.Crowded, n.NotReady = true, 0, false, false, false, ""
+		n.TransferPause = 0
 		if w.s.Nodes[i].State == Draining {
 			w.s.Nodes[i].State = Active
 		}

@@ -22,7 +22,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual outputs into testdat
 // the expected output, up to an empty line. The cluster keeps its state from block to block.
 //
 //	set replicas=3 dead-after=10m stabilise=10s max=2 paused=false
-//	node n4 [draining|decommissioning|removed] [short] [unheard] [away] [full] [crowded] [starting] [silent=30s] [name=n3] [zone=a]     its replicas cannot be reached while it is silent
+//	node n4 [draining|decommissioning|removed] [short] [unheard] [away] [full] [crowded] [starting] [pause=8s] [silent=30s] [name=n3] [zone=a]     its replicas cannot be reached while it is silent
 //	gone n4                     the catalog does not know it
 //	group 1: n1* n2! n3~ n4?    a configuration: * leads, ! cannot be reached, ~ is behind, ? has no vote, (5s) caught up for
 //	  placed n1 n2              the placement table, where it differs; also: busy, commit=40, away (no leader, nothing known)
@@ -182,6 +182,11 @@ func (c *stage) setNode(words []string, args map[string]string) (err error) {
 			if w == s.String() {
 				n.State = s
 			}
+		}
+	}
+	if v, ok := args["pause"]; ok {
+		if n.TransferPause, err = time.ParseDuration(v); err != nil {
+			return err
 		}
 	}
 	if v, ok := args["silent"]; ok {

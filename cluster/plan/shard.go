@@ -62,7 +62,7 @@ func (p *planner) shardStep(g *Group, target []string, lead string) step {
 		return st
 	}
 	if st, ok := p.cleanUp(g, target); ok {
-		return st
+		return p.voteBefore(st, target, lead)
 	}
 	coming, going := p.pending(g, target)
 	voters, _ := g.quorum()
@@ -232,6 +232,9 @@ func (p *planner) advanceReplica(g *Group, target []string, id string, going []s
 			// The copy is complete, and this wait may be long: it must not hold up the repair of other shards.
 			return p.wait(g, id, label+" is caught up with "+name+" and gets no vote yet: "+why)
 		}
+		if first, ok := p.beforeVote(g, id, target, lead); ok {
+			return first
+		}
 		st = p.change(g, rankGoOn, Promote, id, label+" has been caught up for "+length(r.CaughtUpFor))
 	}
 	st.flows = true
@@ -249,14 +252,12 @@ func (p *planner) cannotFollow(g *Group, id string, target, going []string, lead
 	if voters < p.wants(g) || len(going) == 0 {
 		return ""
 	}
-	after := *g
-	after.Replicas = slices.Clone(g.Replicas)
-	after.replica(id).Voter = true
+	after := g.withVote(id)
 	if lead == "" {
 		lead = id
 	}
-	_, going = p.pending(&after, target)
-	st := p.dropVoter(&after, target, going, lead)
+	_, going = p.pending(after, target)
+	st := p.dropVoter(after, target, going, lead)
 	if st.wait != nil {
 		return st.wait.Why
 	}

@@ -8,7 +8,7 @@ import (
 
 // Steps returns all changes from a State until nothing is left to do. It assumes that every change
 // succeeds at once, that new replicas are caught up, and that no node fails or returns. It ignores
-// Busy and Paused. The steps of a shard follow each other, and the catalog's come last; in a real
+// Busy, Paused and TransferPause. The steps of a shard follow each other, and the catalog's come last; in a real
 // cluster, several shards change at the same time.
 func Steps(s State) []Change {
 	sim := newSimulation(s)
@@ -41,6 +41,9 @@ type simulation struct{ state State }
 // replica has the whole log.
 func newSimulation(s State) *simulation {
 	s.Nodes = slices.Clone(s.Nodes)
+	for i := range s.Nodes {
+		s.Nodes[i].TransferPause = 0
+	}
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
 		g := &s.Groups[i]

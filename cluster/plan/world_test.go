@@ -272,7 +272,15 @@ func (w *world) unsafe(c Change) string {
 		if up+1 <= (voters+1)/2 {
 			return "leaves no majority"
 		}
+		// A shard may grow while a voter is away. Nothing else may make the new voter indispensable.
+		grows := g.ID != 0 && voters < asked && !w.hasLostVoter(g)
+		if up < voters && up <= (voters+1)/2 && !grows {
+			return "leaves no majority if the new voter dies"
+		}
 	case Transfer:
+		if n.TransferPause > 0 {
+			return "names a node to which a transfer has just failed"
+		}
 		if !in || !r.Voter || !r.Reachable || r.CaughtUpFor == 0 || n.State != Active || c.From != g.Leader || c.Node == g.Leader {
 			return "names a node that cannot take the leadership"
 		}
@@ -333,10 +341,19 @@ func (w *world) unsafeLoss(g *Group, id string, asked int) string {
 	}
 	n := w.node(id)
 	away := n.State == Decommissioning || n.State == Removed || n.Full || w.superseded(*n) || n.SilentFor >= w.s.Settings.DeadAfter
-	if g.ID != 0 && !away && voters <= min(asked, w.holders()) {
+	replaced := !w.up(id) && slices.ContainsFunc(g.Replicas, func(r Replica) bool { return !r.Voter && r.CaughtUpFor >= w.s.Settings.Stabilise })
+	if g.ID != 0 && !away && !replaced && voters <= min(asked, w.holders()) {
 		return "is not to go, and there is no voter too many"
 	}
 	return ""
+}
+
+// hasLostVoter reports whether a voter of the group is down and will not return.
+func (w *world) hasLostVoter(g *Group) bool {
+	return slices.ContainsFunc(g.Replicas, func(r Replica) bool {
+		n := w.node(r.Node)
+		return r.Voter && !n.Alive && (n.State == Decommissioning || w.superseded(*n))
+	})
 }
 
 // loseDisk lets the server of a node come back as a new node with the same name.
