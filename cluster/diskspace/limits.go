@@ -142,9 +142,10 @@ func (l Limits) canOpen(u store.Usage) bool {
 
 // voterRoom is what a leader knows about a voter's disk.
 type voterRoom struct {
-	id    string
-	level typesv1.SpaceLevel // the last known level
-	fresh bool               // the voter answered the last request
+	id     string
+	level  typesv1.SpaceLevel // the last known level
+	fresh  bool               // the voter answered the last request
+	paused bool               // a transfer to the voter has failed recently
 }
 
 func (v voterRoom) roomy() bool { return v.level <= typesv1.SpaceLevel_SPACE_LEVEL_OK }
@@ -169,6 +170,9 @@ func relieve(voters []voterRoom, led map[string]int) (target string, refuse bool
 			continue
 		}
 		roomy++
+		if v.paused {
+			continue
+		}
 		if target == "" || led[v.id] < led[target] {
 			target = v.id
 		}

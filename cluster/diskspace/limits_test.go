@@ -106,6 +106,7 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	}{
 		{"all have room", []voterRoom{ok, ok, ok}, "", false},
 		{"the leader has none", []voterRoom{low, ok, ok}, "b", false},
+		{"a transfer has failed", []voterRoom{low, {level: spaceOK, fresh: true, paused: true}, ok}, "c", false},
 		{"the leader and one more", []voterRoom{low, stop, ok}, "c", true},
 		{"nobody has room", []voterRoom{low, low, low}, "", true},
 		{"one follower", []voterRoom{ok, low, ok}, "", false},

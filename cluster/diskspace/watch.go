@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/backoff"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -101,6 +102,8 @@ type Watch struct {
 	reserved bool
 	// transferring is set while transfers of leaderships are under way.
 	transferring atomic.Bool
+	// pauses has the nodes to which a transfer has failed.
+	pauses backoff.Pauses
 
 	mu    sync.Mutex // guards the fields below
 	usage store.Usage
@@ -301,6 +304,7 @@ func (w *Watch) handAway(ctx context.Context, away []transfer) {
 			call, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			if err := t.group.TransferLeadership(call, t.to); err != nil {
+				w.pauses.Failed(t.to, time.Now())
 				w.node.Log.Warn("could not transfer the leadership of a group to a node with room on its disk; the node tries again while its own disk is short of space", "group", t.group.ID(), "to", t.to, "error", err)
 			}
 		})
@@ -317,7 +321,7 @@ func (w *Watch) rooms(ids []string, answered map[string]bool) []voterRoom {
 	rooms := []voterRoom{{id: self, level: w.level, fresh: true}}
 	for _, id := range ids {
 		if id != self {
-			rooms = append(rooms, voterRoom{id: id, level: w.peers[id], fresh: answered[id]})
+			rooms = append(rooms, voterRoom{id: id, level: w.peers[id], fresh: answered[id], paused: w.pauses.Left(id, time.Now()) > 0})
 		}
 	}
 	return rooms

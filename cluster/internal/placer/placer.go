@@ -47,8 +47,9 @@ type Node struct {
 type Placer struct {
 	node Node
 	// led is the term of the last round.
-	led     uint64
-	changes sync.WaitGroup
+	led       uint64
+	changes   sync.WaitGroup
+	transfers *transfers
 
 	mu sync.Mutex // guards the fields below
 	// memory is from the last round of the loop. Its maps are never modified: each round
@@ -59,7 +60,9 @@ type Placer struct {
 }
 
 // New returns the placer of a node.
-func New(node Node) *Placer { return &Placer{node: node, running: map[uint32]plan.Change{}} }
+func New(node Node) *Placer {
+	return &Placer{node: node, transfers: newTransfers(), running: map[uint32]plan.Change{}}
+}
 
 // Wait waits for the changes that rounds have started.
 func (p *Placer) Wait() { p.changes.Wait() }
@@ -77,6 +80,8 @@ func (p *Placer) Round(ctx context.Context, term uint64) (split bool) {
 	look, cancel := context.WithTimeout(ctx, 2*survey.Patience)
 	state, _, seen := p.gatherState(look)
 	cancel()
+	p.transfers.judge(state.Groups, time.Now())
+	p.transfers.mark(state.Nodes, time.Now())
 	seen.calm = p.grow(ctx, state)
 	due, wait := nextSplit(p.node.Catalog.Layout(), state, seen)
 	seen.splitWait = wait
@@ -119,6 +124,9 @@ func (p *Placer) startChange(ctx context.Context, c plan.Change, state plan.Stat
 		return
 	}
 	p.running[c.Group] = c
+	if c.Kind == plan.Transfer {
+		p.transfers.begin(c)
+	}
 	p.changes.Go(func() {
 		log := p.node.Log.With("change", c.Kind.String(), "group", c.Group, "on", c.Node)
 		log.Info("placement begins a change of a group", "why", c.Why)

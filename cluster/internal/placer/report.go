@@ -2,6 +2,7 @@ package placer
 
 import (
 	"context"
+	"time"
 
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
@@ -30,6 +31,7 @@ func (p *Placer) Foresee(ctx context.Context, layout fsm.Layout) (wait string, u
 // Plan returns the changes that are under way, those that are planned, and what waits.
 func (p *Placer) Plan(ctx context.Context) *peerv1.PlacementResponse {
 	state, running, seen := p.gatherState(ctx)
+	p.transfers.mark(state.Nodes, time.Now())
 	next, waiting := plan.Next(state)
 	if _, wait, _ := p.growth(state, p.lastRound().calm); wait != "" {
 		waiting = append(waiting, plan.Waiting{Why: wait})
