@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,8 @@ type PeerNet struct {
 
 	// retired is set when the node no longer accepts leadership.
 	retired atomic.Bool
+	// relays is the argument of SetRelays. The map is never modified.
+	relays atomic.Pointer[map[string]string]
 
 	// tasks counts the goroutines that read the streams of incoming snapshots.
 	tasks sync.WaitGroup
@@ -70,7 +73,7 @@ type PeerNet struct {
 	// mu guards the fields below it.
 	mu     sync.Mutex
 	closed bool
-	conns  map[string]*peerConn      // by node id
+	conns  map[connKey]*peerConn
 	groups map[uint32]*RaftTransport // by group id
 	probes map[string]*probe         // by node id; see Gone
 
@@ -82,6 +85,12 @@ type PeerNet struct {
 	// warnMu guards warned: when this node last logged that it refused a peer.
 	warnMu sync.Mutex
 	warned map[string]time.Time
+}
+
+// connKey names a connection by the receiver of its calls. A receiver has a direct connection, and may have one to its relay.
+type connKey struct {
+	to      string
+	relayed bool
 }
 
 type peerConn struct {
@@ -130,7 +139,7 @@ func NewPeerNet(cfg NetConfig) (*PeerNet, error) {
 	}
 	n := &PeerNet{
 		cfg: cfg, timing: cfg.Timing.withDefaults(), log: cfg.Logger,
-		conns: map[string]*peerConn{}, groups: map[uint32]*RaftTransport{}, probes: map[string]*probe{}, warned: map[string]time.Time{},
+		conns: map[connKey]*peerConn{}, groups: map[uint32]*RaftTransport{}, probes: map[string]*probe{}, warned: map[string]time.Time{},
 		contacts: map[string]contact{},
 	}
 	n.copies = newCopies(cfg.CopyRate, n.timing.SnapshotProgress)
@@ -160,9 +169,9 @@ func (n *PeerNet) Close() error {
 		t.cancel()
 	}
 	var errs []error
-	for id, c := range conns {
+	for key, c := range conns {
 		if err := c.conn.Close(); err != nil {
-			errs = append(errs, fmt.Errorf("closing the connection to node %s: %w", id, err))
+			errs = append(errs, fmt.Errorf("closing the connection to node %s: %w", key.to, err))
 		}
 	}
 	n.tasks.Wait()
@@ -190,35 +199,45 @@ func (n *PeerNet) conn(to string) (*grpc.ClientConn, error) {
 	return c.conn, nil
 }
 
-// peer returns the connection to a peer, and opens one if there is none to the peer's current
-// address. It closes a connection to a former address. The requests under way on that connection
-// fail, but no process would answer them anyway.
-func (n *PeerNet) peer(to string) (*peerConn, error) {
-	address, ok := n.address(to)
+// peer returns the connection for the calls to a peer, which leads to its relay if it has one.
+func (n *PeerNet) peer(to string) (*peerConn, error) { return n.connect(to, n.relayFor(to)) }
+
+// connect returns the connection to a peer through a relay, or the direct one if relay is "". It opens
+// one if there is none to the current address, and closes a connection to a former address. The requests
+// under way on that connection fail, but no process would answer them anyway.
+func (n *PeerNet) connect(to, relay string) (*peerConn, error) {
+	key, next := connKey{to: to, relayed: relay != ""}, cmp.Or(relay, to)
+	address, ok := n.address(next)
 	if !ok {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s has no known address", to)
+		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s has no known address", next)
 	}
 	n.mu.Lock()
 	if n.closed {
 		n.mu.Unlock()
 		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", n.cfg.NodeID)
 	}
-	old := n.conns[to]
+	old := n.conns[key]
 	if old != nil && old.address == address {
 		n.mu.Unlock()
 		return old, nil
 	}
 	c := &peerConn{address: address}
+	var more []grpc.DialOption
+	if key.relayed {
+		more = append(more, grpc.WithPerRPCCredentials(relayTo(to)))
+	}
 	var err error
-	if c.conn, err = n.dial(address, &c.dials); err == nil {
-		n.conns[to] = c
+	if c.conn, err = n.dial(address, &c.dials, more...); err == nil {
+		n.conns[key] = c
 	}
 	n.mu.Unlock()
 	if err != nil {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the address %q of node %s cannot be used: %v", address, to, err)
+		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the address %q of node %s cannot be used: %v", address, next, err)
+	}
+	if old != nil && !key.relayed {
+		n.log.Info("a peer has a new address: this node closes its connection to the former address", "peer", to, "address", address, "before", old.address)
 	}
 	if old != nil {
-		n.log.Info("a peer has a new address: this node closes its connection to the former address", "peer", to, "address", address, "before", old.address)
 		_ = old.conn.Close() // Its only error is that it was closed before.
 	}
 	return c, nil
@@ -230,7 +249,7 @@ func (n *PeerNet) Dial(address string) (*grpc.ClientConn, error) {
 }
 
 // dial does the same as Dial, and counts the attempts to connect.
-func (n *PeerNet) dial(address string, attempts *atomic.Uint64) (*grpc.ClientConn, error) {
+func (n *PeerNet) dial(address string, attempts *atomic.Uint64, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	connect := n.cfg.Dial
 	if connect == nil {
 		// gRPC's own keepalive finds dead connections.
@@ -263,7 +282,7 @@ func (n *PeerNet) dial(address string, attempts *atomic.Uint64) (*grpc.ClientCon
 	}
 	// passthrough leaves the name to the dialer, which asks the DNS again at every attempt: a peer
 	// may return at another address under the same name.
-	return grpc.NewClient("passthrough:///"+address, opts...)
+	return grpc.NewClient("passthrough:///"+address, append(opts, more...)...)
 }
 
 // Target returns the target of a request from this node to another node about a group.

@@ -38,9 +38,9 @@ func WithPeerGRPC(opts ...grpc.ServerOption) PeerServerOption {
 // The caller serves it on a listener. To stop it, the caller first closes net and then calls Stop
 // or GracefulStop.
 //
-// The server refuses every request whose Target does not name this node and its cluster. A request
-// without a deadline gets Timing.Request. A panic of the handler becomes REASON_INTERNAL and is
-// logged.
+// The server refuses every request whose Target does not name this node and its cluster, unless the
+// sender asks it to relay the request (see SetRelays). A request without a deadline gets
+// Timing.Request. A panic of the handler becomes REASON_INTERNAL and is logged.
 func NewPeerServer(net *PeerNet, handler PeerHandler, opts ...PeerServerOption) *grpc.Server {
 	var o peerServerOptions
 	for _, opt := range opts {
@@ -67,7 +67,8 @@ func NewPeerServer(net *PeerNet, handler PeerHandler, opts ...PeerServerOption) 
 // interceptUnary does for every unary call what NewPeerServer promises.
 func (n *PeerNet) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (resp any, err error) {
 	defer panics.Recover(func(p *panics.Panic) { resp, err = nil, n.panicked(info.FullMethod, p) })
-	if r, ok := req.(peerRequest); ok {
+	receiver := receiverOf(ctx)
+	if r, ok := req.(peerRequest); ok && receiver == "" {
 		if err := n.checkTarget(r.GetTarget(), beforeFormation(req)); err != nil {
 			return nil, StatusFromError(err)
 		}
@@ -76,6 +77,10 @@ func (n *PeerNet) interceptUnary(ctx context.Context, req any, info *grpc.UnaryS
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, n.timing.Request)
 		defer cancel()
+	}
+	if receiver != "" {
+		resp, err = n.relayCall(ctx, receiver, info.FullMethod, req)
+		return resp, StatusFromError(err)
 	}
 	resp, err = next(IncomingTrace(ctx), req)
 	if err != nil {
@@ -97,6 +102,9 @@ func (n *PeerNet) named(err error) error {
 // both depend on their messages.
 func (n *PeerNet) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
 	defer panics.Recover(func(p *panics.Panic) { err = n.panicked(info.FullMethod, p) })
+	if receiver := receiverOf(stream.Context()); receiver != "" {
+		return StatusFromError(n.relayStream(receiver, info.FullMethod, stream))
+	}
 	return StatusFromError(next(srv, stream))
 }
 

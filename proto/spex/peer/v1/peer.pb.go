@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -1823,7 +1823,7 @@ type StatusRequest struct {
 	// Also compute the state hashes. The node then walks over the whole state.
 	StateHash bool     `protobuf:"varint,2,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
 	Groups    []uint32 `protobuf:"varint,3,rep,packed,name=groups,proto3" json:"groups,omitempty"`
-	// Return only the time.
+	// Return only the time and the links.
 	TimeOnly bool `protobuf:"varint,110,opt,name=time_only,json=timeOnly,proto3" json:"time_only,omitempty"`
 	// Return only the space and the memory.
 	SpaceOnly bool `protobuf:"varint,160,opt,name=space_only,json=spaceOnly,proto3" json:"space_only,omitempty"`
@@ -1951,6 +1951,8 @@ type StatusResponse struct {
 	// The newest erasure of which the node's files are free, and what holds up later ones.
 	PurgedErasure uint64 `protobuf:"varint,400,opt,name=purged_erasure,json=purgedErasure,proto3" json:"purged_erasure,omitempty"`
 	PurgeError    string `protobuf:"bytes,401,opt,name=purge_error,json=purgeError,proto3" json:"purge_error,omitempty"`
+	// For a request with time_only. Absent from a release that does not relay calls.
+	Links         *Links `protobuf:"bytes,900,opt,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2125,6 +2127,77 @@ func (x *StatusResponse) GetPurgeError() string {
 	return ""
 }
 
+func (x *StatusResponse) GetLinks() *Links {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+// Links says which other nodes a node can call. A node in neither list is called through a relay, or is not known yet.
+type Links struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes that responded to the last direct call. The node relays calls to them.
+	Direct []string `protobuf:"bytes,1,rep,name=direct,proto3" json:"direct,omitempty"`
+	// The nodes that have not responded for several calls, and for which the node has no relay.
+	Unreached []string `protobuf:"bytes,2,rep,name=unreached,proto3" json:"unreached,omitempty"`
+	// The leader of the catalog, if the node knows one.
+	CatalogLeader string `protobuf:"bytes,3,opt,name=catalog_leader,json=catalogLeader,proto3" json:"catalog_leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Links) Reset() {
+	*x = Links{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Links) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Links) ProtoMessage() {}
+
+func (x *Links) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Links.ProtoReflect.Descriptor instead.
+func (*Links) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Links) GetDirect() []string {
+	if x != nil {
+		return x.Direct
+	}
+	return nil
+}
+
+func (x *Links) GetUnreached() []string {
+	if x != nil {
+		return x.Unreached
+	}
+	return nil
+}
+
+func (x *Links) GetCatalogLeader() string {
+	if x != nil {
+		return x.CatalogLeader
+	}
+	return ""
+}
+
 type GroupStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2164,7 +2237,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2249,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2262,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -2353,7 +2426,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2438,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2451,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Laggard) GetNode() string {
@@ -2424,7 +2497,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2509,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2522,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -2520,7 +2593,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2605,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2618,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -2585,7 +2658,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2670,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2683,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -2656,7 +2729,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2741,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2754,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 type PlacementRequest struct {
@@ -2693,7 +2766,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2778,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2791,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -2747,7 +2820,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2759,7 +2832,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2772,7 +2845,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -2838,7 +2911,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2923,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2936,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -2912,7 +2985,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +2997,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +3010,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -2972,7 +3045,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3057,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3070,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -3023,7 +3096,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3108,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3121,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -3197,7 +3270,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\x12\x1e\n" +
 	"\n" +
-	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xb7\x06\n" +
+	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xe3\x06\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12,\n" +
 	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x1e\n" +
@@ -3222,9 +3295,14 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12&\n" +
 	"\x0epurged_erasure\x18\x90\x03 \x01(\x04R\rpurgedErasure\x12 \n" +
 	"\vpurge_error\x18\x91\x03 \x01(\tR\n" +
-	"purgeErrorB\x12\n" +
+	"purgeError\x12*\n" +
+	"\x05links\x18\x84\a \x01(\v2\x13.spex.peer.v1.LinksR\x05linksB\x12\n" +
 	"\x10_copy_room_bytesB\x15\n" +
-	"\x13_clock_offset_nanos\"\x89\x05\n" +
+	"\x13_clock_offset_nanos\"d\n" +
+	"\x05Links\x12\x16\n" +
+	"\x06direct\x18\x01 \x03(\tR\x06direct\x12\x1c\n" +
+	"\tunreached\x18\x02 \x03(\tR\tunreached\x12%\n" +
+	"\x0ecatalog_leader\x18\x03 \x01(\tR\rcatalogLeader\"\x89\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -3335,7 +3413,7 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
@@ -3360,143 +3438,145 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*JoinResponse)(nil),                   // 20: spex.peer.v1.JoinResponse
 	(*StatusRequest)(nil),                  // 21: spex.peer.v1.StatusRequest
 	(*StatusResponse)(nil),                 // 22: spex.peer.v1.StatusResponse
-	(*GroupStatus)(nil),                    // 23: spex.peer.v1.GroupStatus
-	(*Laggard)(nil),                        // 24: spex.peer.v1.Laggard
-	(*ReadReportsRequest)(nil),             // 25: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 26: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 27: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 28: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 29: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 30: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 31: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 32: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 33: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 34: spex.peer.v1.ReadStateResponse
-	(*v1.InitInstanceRequest)(nil),         // 35: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 36: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 37: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 38: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 39: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 40: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 41: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 42: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 43: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 44: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 45: spex.v1.CountInstancesRequest
-	(*v11.Specification)(nil),              // 46: spex.types.v1.Specification
-	(*v12.Tally)(nil),                      // 47: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 48: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 49: spex.v1.TransitionResult
-	(*v12.Split)(nil),                      // 50: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 51: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 52: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 53: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 54: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 55: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 56: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 57: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 58: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 59: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 60: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 61: spex.v1.CountInstancesResponse
-	(*v12.Command)(nil),                    // 62: spex.state.v1.Command
-	(*v11.ErrorDetail)(nil),                // 63: spex.types.v1.ErrorDetail
-	(*v12.Node)(nil),                       // 64: spex.state.v1.Node
-	(*v11.Space)(nil),                      // 65: spex.types.v1.Space
-	(*v11.Memory)(nil),                     // 66: spex.types.v1.Memory
-	(*v11.Notifications)(nil),              // 67: spex.types.v1.Notifications
-	(v11.ReportKind)(0),                    // 68: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 69: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 70: spex.v1.ReportGap
+	(*Links)(nil),                          // 23: spex.peer.v1.Links
+	(*GroupStatus)(nil),                    // 24: spex.peer.v1.GroupStatus
+	(*Laggard)(nil),                        // 25: spex.peer.v1.Laggard
+	(*ReadReportsRequest)(nil),             // 26: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 27: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 28: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 29: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 30: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 31: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 32: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 33: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 34: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 35: spex.peer.v1.ReadStateResponse
+	(*v1.InitInstanceRequest)(nil),         // 36: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 37: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 38: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 39: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 40: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 41: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 42: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 43: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 44: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 45: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 46: spex.v1.CountInstancesRequest
+	(*v11.Specification)(nil),              // 47: spex.types.v1.Specification
+	(*v12.Tally)(nil),                      // 48: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 49: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 50: spex.v1.TransitionResult
+	(*v12.Split)(nil),                      // 51: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 52: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 53: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 54: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 55: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 56: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 57: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 58: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 59: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 60: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 61: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 62: spex.v1.CountInstancesResponse
+	(*v12.Command)(nil),                    // 63: spex.state.v1.Command
+	(*v11.ErrorDetail)(nil),                // 64: spex.types.v1.ErrorDetail
+	(*v12.Node)(nil),                       // 65: spex.state.v1.Node
+	(*v11.Space)(nil),                      // 66: spex.types.v1.Space
+	(*v11.Memory)(nil),                     // 67: spex.types.v1.Memory
+	(*v11.Notifications)(nil),              // 68: spex.types.v1.Notifications
+	(v11.ReportKind)(0),                    // 69: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 70: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 71: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
 	4,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
 	9,  // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
-	35, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	36, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
 	7,  // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	36, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	37, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	38, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	39, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	40, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	41, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	42, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	25, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	37, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	38, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	39, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	40, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	41, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	42, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	43, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	26, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
 	5,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	43, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	44, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
 	3,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	44, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	45, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	46, // 18: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	47, // 19: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	48, // 20: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	49, // 21: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	50, // 22: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	51, // 23: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	45, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	46, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	47, // 18: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	48, // 19: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	49, // 20: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	50, // 21: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	51, // 22: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	52, // 23: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
 	8,  // 24: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	52, // 25: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	53, // 26: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	54, // 27: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	55, // 28: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	56, // 29: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	57, // 30: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	26, // 31: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	53, // 25: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	54, // 26: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	55, // 27: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	56, // 28: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	57, // 29: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	58, // 30: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	27, // 31: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
 	6,  // 32: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	58, // 33: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	59, // 34: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	60, // 35: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	61, // 36: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	59, // 33: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	60, // 34: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	61, // 35: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	62, // 36: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
 	1,  // 37: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	62, // 38: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	63, // 39: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	63, // 38: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	64, // 39: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
 	1,  // 40: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 41: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 42: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 43: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	64, // 44: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	65, // 44: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
 	1,  // 45: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	23, // 46: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	65, // 47: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	66, // 48: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	67, // 49: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	24, // 50: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	68, // 51: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	69, // 52: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	70, // 53: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 54: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 55: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 56: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	31, // 57: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	31, // 58: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	31, // 59: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	32, // 60: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 61: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 62: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	11, // 63: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	13, // 64: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	15, // 65: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	17, // 66: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	19, // 67: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	21, // 68: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	27, // 69: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	29, // 70: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	33, // 71: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	10, // 72: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	12, // 73: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	14, // 74: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	16, // 75: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	18, // 76: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	20, // 77: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	22, // 78: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	28, // 79: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	30, // 80: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	34, // 81: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	72, // [72:82] is the sub-list for method output_type
-	62, // [62:72] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	24, // 46: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	66, // 47: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	67, // 48: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	68, // 49: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	23, // 50: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	25, // 51: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	69, // 52: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	70, // 53: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	71, // 54: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 55: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 56: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 57: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	32, // 58: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	32, // 59: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	32, // 60: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	33, // 61: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 62: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 63: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	11, // 64: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	13, // 65: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	15, // 66: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	17, // 67: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	19, // 68: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	21, // 69: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	28, // 70: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	30, // 71: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	34, // 72: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	10, // 73: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	12, // 74: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	14, // 75: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	16, // 76: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	18, // 77: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	20, // 78: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	22, // 79: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	29, // 80: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	31, // 81: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	35, // 82: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	73, // [73:83] is the sub-list for method output_type
+	63, // [63:73] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3538,14 +3618,14 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Count)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[24].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
