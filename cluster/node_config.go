@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/memwatch"
 	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -38,6 +39,10 @@ type NodeConfig struct {
 	// Without Deliver only Raft's timers detect a lost leader.
 	Deliver func(ctx context.Context, group uint32, message any) (any, error)
 	Gone    func(ctx context.Context, nodeID string) bool
+	// Probe and SetRelays are the methods of rpc.PeerNet. They are optional, but only together. Without them the node
+	// takes it that nodes can call each other in both directions or not at all.
+	Probe     func(ctx context.Context, nodeID string) (*peerv1.Links, error)
+	SetRelays func(relays map[string]string)
 	// Members returns the nodes that gossip knows, and Hints has the leaders of groups that
 	// gossip spreads. Both are nil if the node runs without gossip.
 	Members func() []gossip.Member

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/clock"
+	"github.com/spexio/spex/cluster/internal/links"
 	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
@@ -42,6 +43,48 @@ func (n *Node) newClock() *clock.Clock {
 				err = fmt.Errorf("node %s did not report its time", node)
 			}
 			return time.Unix(0, resp.GetTimeUnixNano()), err
+		},
+	})
+}
+
+func (n *Node) newLinks() *links.Watch {
+	return links.New(links.Node{
+		ID: n.cfg.Self.GetId(), Log: n.log, Every: cmp.Or(n.cfg.Timing.Heartbeat, shard.LAN().Heartbeat),
+		Probe: n.cfg.Probe, SetRelays: n.cfg.SetRelays,
+		Ask: func(ctx context.Context, to string) (*peerv1.Links, error) {
+			resp, err := n.cfg.Peers.Status(ctx, to, &peerv1.StatusRequest{TimeOnly: true})
+			return resp.GetLinks(), err
+		},
+		Peers: func() (list []string) {
+			for _, node := range n.catalog.machine.Nodes() {
+				if id := node.GetId(); id != n.cfg.Self.GetId() {
+					list = append(list, id)
+				}
+			}
+			return list
+		},
+		Name: func(id string) string { return cmp.Or(n.nameOf(id), id) },
+		CatalogLeader: func() string {
+			leader, _ := n.catalog.group.Leader()
+			return leader
+		},
+		CatalogVoters: func() []string {
+			voters, _ := n.catalog.group.Members()
+			return voters
+		},
+		LeadsShard: func(id string) bool {
+			for _, p := range n.catalog.machine.Placements() {
+				if n.router.LeaderOf(p.GetShard()) == id {
+					return true
+				}
+			}
+			return false
+		},
+		Groups: func() (list []links.Group) {
+			for _, g := range n.host.Groups() {
+				list = append(list, g)
+			}
+			return list
 		},
 	})
 }

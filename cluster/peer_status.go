@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -20,7 +21,7 @@ import (
 // if none is given.
 func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *peerv1.StatusResponse {
 	asked := func(id uint32) bool { return len(groups) == 0 || slices.Contains(groups, id) }
-	resp := &peerv1.StatusResponse{Version: n.cfg.Version, Space: n.space.Message(), TimeUnixNano: n.cfg.Now().UnixNano(), NotReady: n.NotReady(), Stopping: n.retiring.Load(), Disk: n.space.Describe(), HttpAddress: n.cfg.HTTPAddress}
+	resp := &peerv1.StatusResponse{Version: n.cfg.Version, Space: n.space.Message(), TimeUnixNano: n.cfg.Now().UnixNano(), NotReady: cmp.Or(n.NotReady(), n.CutOff()), Stopping: n.retiring.Load(), Disk: n.space.Describe(), HttpAddress: n.cfg.HTTPAddress}
 	resp.RoomBytes, resp.CapacityBytes = n.space.Room()
 	resp.Memory, resp.OpenFiles = n.ram.Message(), uint64(filesys.OpenFiles())
 	if n.cfg.Notifier != nil {
@@ -35,6 +36,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	}
 	resp.Alarms = append(resp.Alarms, storageAlarms(n.replicas.openMachines(), filesys.OpenFiles())...)
 	resp.Alarms = append(resp.Alarms, n.reclaimer.alarms()...)
+	resp.Alarms = append(resp.Alarms, n.links.Alarms()...)
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
 		if alarm := n.replicas.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {

@@ -40,6 +40,10 @@ func (n *Node) setNotReady(why string) {
 // others may be down: it cannot tell.
 func (n *Node) Trouble() string { return n.leaderless.describe(time.Now()) }
 
+// CutOff returns how this node is cut off from a cluster that serves without it, and "" if it is not. It returns "" on the
+// leader of the catalog, and on all nodes while the catalog has no leader.
+func (n *Node) CutOff() string { return n.links.CutOff() }
+
 // Unopened returns which of its shards this node cannot open, for example because of a damaged file or a
 // full disk, and "" if there are none. The causes are left out, since health checks need no token.
 func (n *Node) Unopened() string {

@@ -16,15 +16,15 @@ type readiness struct {
 	ended bool
 }
 
-// followShards makes the health checks succeed whenever the node has its shards open, from now on. The node
-// takes calls in any case, and forwards them to other replicas.
+// followShards makes the health checks succeed whenever the node has its shards open and is not cut off, from now on. The
+// node takes calls in any case, and forwards them to other replicas.
 func (s *Server) followShards(node *cluster.Node) {
 	update := func() {
-		open := node.Unopened() == ""
+		serves := node.Unopened() == "" && node.CutOff() == ""
 		s.readiness.mu.Lock()
 		defer s.readiness.mu.Unlock()
 		if !s.readiness.ended {
-			s.lifecycle.SetServing(open)
+			s.lifecycle.SetServing(serves)
 		}
 	}
 	update()

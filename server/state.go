@@ -17,7 +17,7 @@ func (s *Server) state() string {
 	}
 	select {
 	case <-s.ready:
-		return cmp.Or(node.Unopened(), node.Trouble())
+		return cmp.Or(node.Unopened(), node.CutOff(), node.Trouble())
 	default:
 		return cmp.Or(node.NotReady(), "it is starting")
 	}
