@@ -24,6 +24,9 @@ func (p *worldPeers) target(to string) *worldProc {
 	if n == nil || n.proc == nil || !p.w.linked(p.proc.id, to) || p.proc.dead {
 		return nil
 	}
+	if p.w.blocked[[2]string{p.proc.id, to}] {
+		return nil
+	}
 	return n.proc
 }
 

@@ -324,7 +324,7 @@ func (w *world) startSome() {
 	}
 }
 
-// cutSome cuts a node off, or one direction between two nodes.
+// cutSome cuts a node off, or one direction between two nodes: every other time only the calls, and not Raft's messages.
 func (w *world) cutSome() {
 	a, b := pick(w, w.order), pick(w, w.order)
 	if l := w.log(uint32(w.rng.IntN(int(w.shards) + 1))); l.leader != nil && w.rng.IntN(3) == 0 {
@@ -332,6 +332,11 @@ func (w *world) cutSome() {
 	}
 	w.trace("cut %s and %s", a, b)
 	w.disturbed++
+	if a != b && w.disturbed%2 == 0 {
+		w.trace("only the calls")
+		w.blocked[[2]string{a, b}] = true
+		return
+	}
 	if a != b {
 		w.cut[[2]string{a, b}] = true
 		return
@@ -346,6 +351,7 @@ func (w *world) cutSome() {
 func (w *world) mendSome() {
 	w.trace("mend")
 	clear(w.cut)
+	clear(w.blocked)
 }
 
 // jump sets the clock of a node. At most one clock is off by more than goodSkew: with two,

@@ -16,6 +16,7 @@ func (w *world) calm() {
 	w.trace("calm")
 	w.faults, w.quiet = false, true
 	clear(w.cut)
+	clear(w.blocked)
 	for len(w.late) > 0 {
 		w.deliver()
 	}

@@ -51,6 +51,9 @@ var faults = []fault{
 	{name: "split", what: "a minority is cut off from the majority", inject: split, min: 2 * second, max: 4 * second, frozen: true, moves: true},
 	{name: "deaf-leader", what: "the leading node hears no other node, they hear it", inject: deafLeader, min: 2 * second, max: 5 * second, frozen: true, moves: true},
 	{name: "mute-leader", what: "no other node hears the leading one, it hears them", inject: muteLeader, min: 2 * second, max: 5 * second, frozen: true, moves: true},
+	{name: "firewall-in", what: "no node can connect to the leading one, which can connect to them", inject: firewallIn, min: 2 * second, max: 5 * second, frozen: true},
+	{name: "firewall-out", what: "the leading node can connect to no other, they can connect to it", inject: firewallOut, min: 2 * second, max: 5 * second, frozen: true, moves: true},
+	{name: "firewall-pair", what: "the leading node and one other cannot connect to each other", inject: firewallPair, min: 4 * second, max: 7 * second, frozen: true},
 	{name: "bridge", what: "two halves see each other only over one node between them", inject: bridge, min: 2 * second, max: 4 * second},
 	{name: "ring", what: "every node sees only its two neighbours", least: 5, inject: ringOnly, min: 2 * second, max: 4 * second},
 	{name: "flap", what: "the leading node is cut off and back five times", inject: flap, max: second / 2},
@@ -196,6 +199,26 @@ func muteLeader(r *round, _ time.Duration) func() {
 	nd := r.leader()
 	r.note("no node receives anything from %s", nd.name)
 	return r.applyCuts(cutsInto(r.a.at(r.a.without(nd)...), r.a.at(nd), "")...)
+}
+
+func firewallIn(r *round, _ time.Duration) func() {
+	nd := r.leader()
+	r.note("no node can connect to %s", nd.name)
+	return r.applyCuts(firewall(r.a.at(nd), r.a.at(r.a.without(nd)...))...)
+}
+
+func firewallOut(r *round, _ time.Duration) func() {
+	nd := r.leader()
+	r.note("%s can connect to no node", nd.name)
+	return r.applyCuts(firewall(r.a.at(r.a.without(nd)...), r.a.at(nd))...)
+}
+
+func firewallPair(r *round, _ time.Duration) func() {
+	nd := r.leader()
+	others := r.a.without(nd)
+	pair := []*node{nd, others[r.rng.IntN(len(others))]}
+	r.note("%s cannot connect to each other", names(pair))
+	return r.applyCuts(firewall(r.a.at(pair...), r.a.at(pair...))...)
 }
 
 func bridge(r *round, _ time.Duration) func() {

@@ -160,6 +160,8 @@ type cut struct {
 	protocol string
 	// loss is the percentage of packets that are lost; 0 means all.
 	loss int
+	// calls limits the cut to the connections that "from" opens to the peer port, as a firewall does.
+	calls bool
 }
 
 // setCuts replaces all cuts of the network. Packets are dropped silently, on existing connections
@@ -180,6 +182,9 @@ func (w *network) setCuts(cuts ...cut) error {
 			fmt.Fprintf(&b, "  ip saddr %s", c.from.address)
 			if c.protocol != "" {
 				fmt.Fprintf(&b, " meta l4proto %s", c.protocol)
+			}
+			if c.calls {
+				fmt.Fprintf(&b, " tcp dport %d", h.peer)
 			}
 			if c.loss > 0 {
 				fmt.Fprintf(&b, " numgen random mod 100 < %d", c.loss)
@@ -209,6 +214,15 @@ func (w *network) setDelay(h *host, d time.Duration) error {
 // cutsBetween returns the cuts that separate two groups of hosts.
 func cutsBetween(a, b []*host, protocol string) []cut {
 	return append(cutsInto(a, b, protocol), cutsInto(b, a, protocol)...)
+}
+
+// firewall returns the cuts that block the connections which one group of hosts opens to the peer ports of another.
+func firewall(to, from []*host) []cut {
+	cuts := cutsInto(to, from, "")
+	for i := range cuts {
+		cuts[i].calls = true
+	}
+	return cuts
 }
 
 // cutsInto returns the cuts that drop everything from one group of hosts to another.

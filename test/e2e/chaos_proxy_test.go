@@ -25,6 +25,9 @@ import (
 // resend is the delay of a part of a stream that was lost once.
 const resend = 200 * time.Millisecond
 
+// peerCalls stands in the place of a protocol for the TCP traffic that goes to a peer port.
+const peerCalls = "calls"
+
 // proxy receives the traffic for one node.
 type proxy struct {
 	w    *network
@@ -129,8 +132,12 @@ func (p *proxy) connect(c net.Conn, to string) {
 	if from == nil {
 		return // the calling node has ended
 	}
-	p.w.awaitOpen(from, p.host)
-	p.w.awaitOpen(p.host, from)
+	inward := "tcp"
+	if c.LocalAddr().(*net.TCPAddr).Port == p.host.peer {
+		inward = peerCalls
+	}
+	p.w.awaitOpen(from, p.host, inward)
+	p.w.awaitOpen(p.host, from, "tcp")
 	up, err := net.Dial("tcp", to)
 	if err != nil || !p.keep(up) {
 		reset(c)
@@ -140,9 +147,9 @@ func (p *proxy) connect(c net.Conn, to string) {
 	back := make(chan struct{})
 	go func() {
 		defer close(back)
-		p.w.copyStream(up, c, from, p.host)
+		p.w.copyStream(up, c, from, p.host, inward)
 	}()
-	p.w.copyStream(c, up, p.host, from)
+	p.w.copyStream(c, up, p.host, from, "tcp")
 	<-back
 }
 
@@ -153,13 +160,13 @@ func reset(c net.Conn) {
 }
 
 // copyStream copies from src to dst until src ends, as the rules say.
-func (w *network) copyStream(dst, src net.Conn, from, to *host) {
+func (w *network) copyStream(dst, src net.Conn, from, to *host, traffic string) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := src.Read(buf)
 		// Wait after the read, since the link may have been cut meanwhile. Then dst does not learn of the
 		// end of src either.
-		w.awaitOpen(from, to)
+		w.awaitOpen(from, to, traffic)
 		r := w.link(from, to, "tcp")
 		if lost(r.loss) {
 			r.delay += resend
@@ -234,8 +241,15 @@ func (w *network) link(from, to *host, protocol string) rule {
 }
 
 func (w *network) linkLocked(from, to *host, protocol string) rule {
+	calls := protocol == peerCalls
+	if calls {
+		protocol = "tcp"
+	}
 	var r rule
 	for _, c := range w.cuts {
+		if c.calls && !calls {
+			continue
+		}
 		if c.from != from || c.to != to || c.protocol != "" && c.protocol != protocol {
 			continue
 		}
@@ -250,11 +264,11 @@ func (w *network) linkLocked(from, to *host, protocol string) rule {
 	return r
 }
 
-// awaitOpen waits until TCP traffic can pass from one host to the other.
-func (w *network) awaitOpen(from, to *host) {
+// awaitOpen waits until TCP traffic can pass from one host to the other. traffic is "tcp" or peerCalls.
+func (w *network) awaitOpen(from, to *host, traffic string) {
 	for {
 		w.mu.Lock()
-		changed, cut := w.changed, !w.over && w.linkLocked(from, to, "tcp").cut
+		changed, cut := w.changed, !w.over && w.linkLocked(from, to, traffic).cut
 		w.mu.Unlock()
 		if !cut {
 			return

@@ -22,6 +22,8 @@ type network struct {
 	owner map[string]int
 	// cut holds the ordered pairs of nodes that cannot connect.
 	cut map[link]bool
+	// dropped holds the ordered pairs of nodes whose connections carry nothing and do not break.
+	dropped map[link]bool
 	// silent holds the nodes whose connections carry nothing and do not break.
 	silent map[int]bool
 	conns  map[*peerConn]struct{}
@@ -81,7 +83,7 @@ func (n *network) dialer(from int) func(context.Context, string) (net.Conn, erro
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		n.mu.Lock()
 		to, known := n.owner[address]
-		refused, silent := known && n.cut[link{from, to}], known && (n.silent[from] || n.silent[to])
+		refused, silent := known && n.cut[link{from, to}], known && n.silentLocked(link{from, to})
 		n.mu.Unlock()
 		if silent {
 			<-ctx.Done()
@@ -117,7 +119,11 @@ func (n *network) silence(node int) {
 func (c *peerConn) silenced() bool {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	return c.net.silent[c.from] || c.net.silent[c.to]
+	return c.net.silentLocked(c.link)
+}
+
+func (n *network) silentLocked(l link) bool {
+	return n.silent[l.from] || n.silent[l.to] || n.dropped[l]
 }
 
 // Read drops what arrives on a silenced connection.
@@ -155,23 +161,33 @@ func (n *network) divide(nodes int, groups [][]int) {
 			group[i] = g + 1
 		}
 	}
-	n.mu.Lock()
-	n.cut = map[link]bool{}
+	cut := map[link]bool{}
 	for from := range nodes {
 		for to := range nodes {
 			if from != to && (group[from] == 0 || group[from] != group[to]) {
-				n.cut[link{from, to}] = true
+				cut[link{from, to}] = true
 			}
 		}
 	}
+	n.block(cut, nil)
+}
+
+// block replaces the links on which connections are refused, and those on which they carry nothing. It breaks the existing
+// connections of the first kind, and those that may have lost data.
+func (n *network) block(cut, dropped map[link]bool) {
+	n.mu.Lock()
 	var broken []*peerConn
 	for c := range n.conns {
-		if n.cut[c.link] {
+		if cut[c.link] || n.dropped[c.link] {
 			broken = append(broken, c)
 		}
 	}
+	n.cut = cut
 	n.mu.Unlock()
 	for _, c := range broken {
 		_ = c.Close()
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dropped = dropped
 }
