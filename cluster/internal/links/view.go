@@ -107,15 +107,19 @@ func (v *view) next(responses map[string]response, c catalog) *view {
 	return next
 }
 
-// chooseRelay returns a peer that can pass on calls to a node, or "". It prefers the present relay.
+// chooseRelay returns a peer that can pass on calls to a node, or "". It prefers the present relay, and does not give
+// it up for one bad round: on a busy machine it is still better than a direct way that is blocked.
 func (v *view) chooseRelay(to, present string) string {
-	if v.peers[present].relaysTo(to) {
+	if v.peers[to].relayed || v.peers[present].relaysTo(to) {
 		return present
 	}
 	for _, id := range v.ids {
 		if v.peers[id].relaysTo(to) {
 			return id
 		}
+	}
+	if v.peers[to].silent < failedRounds {
+		return present
 	}
 	return ""
 }

@@ -206,6 +206,23 @@ func TestShortFaultsCostNothing(t *testing.T) {
 	}
 }
 
+func TestARelayOutlastsOneBadRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, "abc", "", "")
+		c.block("ba")
+		time.Sleep(5 * every)
+		c.block("ba bc")
+		time.Sleep(every)
+		if got := c.describe(t.Context()); !strings.HasPrefix(got, "relays=bca ") {
+			t.Errorf("after one round: %s", got)
+		}
+		time.Sleep(every)
+		if got := c.describe(t.Context()); !strings.HasPrefix(got, "relays= ") {
+			t.Errorf("after two rounds: %s", got)
+		}
+	})
+}
+
 func TestANodeMayLeadAsSoonAsItsPeersAreBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, "abc", "", "")
