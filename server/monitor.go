@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -102,7 +103,12 @@ func (s *Server) models() []fsm.ModelStatus {
 
 // deviationCounts returns the function from which a scrape gets the counts of the deviations.
 func (s *Server) deviationCounts() func() map[string]triage.Counts {
-	keeper := &deviations.Keeper{Go: s.monitor.counting.Go, Count: func(ctx context.Context, namespace string) (triage.Counts, error) {
+	keeper := &deviations.Keeper{Go: s.monitor.counting.Go, Count: func(ctx context.Context, namespace string) (_ triage.Counts, err error) {
+		// The counting may outlast its scrape, so no entrance would get the panic.
+		defer panics.Recover(func(p *panics.Panic) {
+			p.Log(s.log, "method", "counting deviations for GET /metrics")
+			err = p
+		})
 		return s.Node().CountDeviations(ctx, namespace)
 	}}
 	return func() map[string]triage.Counts {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/frames"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -100,7 +101,14 @@ func (n *PeerNet) relayStream(to, method string, caller grpc.ServerStream) error
 		return err
 	}
 	// passRequests ends at the latest with the caller's stream, which ends right after this function.
-	if !n.spawn(func() { passRequests(caller, receiver, cancel) }) {
+	pass := func() {
+		defer panics.Recover(func(p *panics.Panic) {
+			p.Log(n.log, "method", method)
+			cancel()
+		})
+		passRequests(caller, receiver, cancel)
+	}
+	if !n.spawn(pass) {
 		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", n.cfg.NodeID)
 	}
 	for {
