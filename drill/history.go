@@ -50,6 +50,8 @@ const (
 type Operation struct {
 	// Client numbers the clients from 0.
 	Client int `json:"client"`
+	// PinnedTo is the address of the only node that the client uses, if it is pinned. See Config.Pinned.
+	PinnedTo string `json:"pinned_to,omitempty"`
 	// Instance is the identifier.
 	Instance string `json:"instance"`
 	Kind     Kind   `json:"kind"`

@@ -58,7 +58,7 @@ type player struct {
 	c            *client.Client
 	group        *group
 	number, lane int
-	pinned       bool
+	pinnedTo     string
 	rng          *rand.Rand
 	// variant counts the steps of the player. It determines the action of the next step, so
 	// that consecutive steps have different actions.
@@ -93,7 +93,7 @@ func (p *player) makeCall(ctx context.Context, in *target) {
 		p.resend(ctx, in, p.sent[n-1], false)
 		return
 	}
-	if p.pinned && p.rng.IntN(10) < 6 {
+	if p.pinnedTo != "" && p.rng.IntN(10) < 6 {
 		p.read(ctx, in, []Kind{Get, Get, Read, Stale, Stale}[p.rng.IntN(5)])
 		return
 	}
@@ -186,7 +186,7 @@ func (p *player) write(ctx context.Context, in *target, o Operation) {
 	case o.Reason == inUse:
 		in.live.Store(true)
 	}
-	p.w.add(o)
+	p.record(o)
 	if o.Forged {
 		return
 	}
@@ -207,5 +207,11 @@ func (p *player) read(ctx context.Context, in *target, kind Kind) {
 		in.live.Store(o.Answer.Exists)
 		in.seq.Store(o.Answer.Seq)
 	}
+	p.record(o)
+}
+
+// record adds a call to the history.
+func (p *player) record(o Operation) {
+	o.PinnedTo = p.pinnedTo
 	p.w.add(o)
 }

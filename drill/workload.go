@@ -258,7 +258,10 @@ func (w *Workload) Run(ctx context.Context) (*History, error) {
 				return nil, err
 			}
 			clients = append(clients, c)
-			p := &player{w: w, c: c, group: in, number: n, lane: k, pinned: pinned, rng: rand.New(rand.NewPCG(w.cfg.Seed, uint64(n)))}
+			p := &player{w: w, c: c, group: in, number: n, lane: k, rng: rand.New(rand.NewPCG(w.cfg.Seed, uint64(n)))}
+			if pinned {
+				p.pinnedTo = w.cfg.Addresses[(g+k)%len(w.cfg.Addresses)]
+			}
 			work.Go(func() { p.play(ctx) })
 		}
 	}

@@ -75,7 +75,7 @@ func upgradeFrom(t *testing.T, old string) {
 		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 {
 			t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
 		}
-		if failed := unanswered(t, history); len(failed) > 0 {
+		if failed := unanswered(t, history, nd.client); len(failed) > 0 {
 			t.Errorf("calls got no response during the restart of %s: %q", nd.name, failed)
 		}
 		s.awaitAgreement(time.Minute)
@@ -142,7 +142,8 @@ func upgradeFrom(t *testing.T, old string) {
 
 // unanswered returns the errors of the writes in the history of a drill to which no shard has responded. A write that its shard
 // refuses has an unknown outcome too if the restart cut off an earlier attempt. The drill then checks both possibilities.
-func unanswered(t *testing.T, file string) (errs []string) {
+// A client that is pinned to the restarted address has no node to ask, for as long as the restart takes.
+func unanswered(t *testing.T, file, restarted string) (errs []string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -153,6 +154,9 @@ func unanswered(t *testing.T, file string) (errs []string) {
 		t.Fatalf("%s has no operations", file)
 	}
 	for _, o := range slices.Concat(h.Operations, h.Probes) {
+		if o.PinnedTo == restarted {
+			continue
+		}
 		if o.Outcome == drill.Unknown && !refusal.MatchString(o.Error) {
 			errs = append(errs, o.Error)
 		}
