@@ -50,7 +50,7 @@ const apiWorkers = 256
 func (s *Server) newAPI() *grpc.Server {
 	opts := rpc.APIOptions{
 		Logger: s.log, Metrics: s.cfg.Metrics, Lifecycle: s.lifecycle, Authenticator: s.guard, SlowRequest: s.cfg.SlowRequest, Trace: s.cfg.Tracing.Adopt(),
-		InProcess: &s.inProcess,
+		InProcess: &s.inProcess, AdmitFirst: true,
 		Interceptors: []grpc.UnaryServerInterceptor{func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := s.gate.check(); err != nil && !isHealth(info.FullMethod) {
 				return nil, err

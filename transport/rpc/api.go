@@ -153,9 +153,11 @@ type APIOptions struct {
 	NewRequestID func() (string, error)
 	// Now is the clock of the latency metrics. Default time.Now.
 	Now func() time.Time
-	// ServerOptions are passed to gRPC unchanged, for example for transport credentials. An interceptor from
-	// grpc.UnaryInterceptor runs before the caller is admitted, when the request is still empty: use Interceptors.
+	// ServerOptions are passed to gRPC unchanged, for example for transport credentials.
 	ServerOptions []grpc.ServerOption
+	// AdmitFirst leaves a unary request encoded until its caller is admitted, so that a stranger cannot have one decoded.
+	// Do not combine it with grpc.UnaryInterceptor in ServerOptions: that interceptor would see empty requests.
+	AdmitFirst bool
 	// Interceptors surround the unary calls of admitted callers, also those of InProcess.
 	Interceptors []grpc.UnaryServerInterceptor
 	// InProcess, if set, gets the methods that record steps: the HTTP front of a server calls them without gRPC.
@@ -239,7 +241,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		direct.Handle(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
 		direct.Handle(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
 	}
-	server := lateDecoder{grpc.NewServer(append([]grpc.ServerOption{
+	server := countingRegistrar{admitFirst: opts.AdmitFirst, Server: grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(unary...),
 		grpc.ChainStreamInterceptor(countStreams, s.interceptStream),
 		grpc.KeepaliveParams(ServerKeepalive()),

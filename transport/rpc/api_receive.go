@@ -21,27 +21,45 @@ import (
 // A decoded request can take a hundred times its size. So the API admits the caller first, then reads the request, then counts
 // its elements, and only then decodes it.
 
-// lateDecoder registers services whose unary requests stay unread until interceptUnary calls receiveRequest. By itself, gRPC
-// decodes a request before any interceptor runs.
-type lateDecoder struct{ *grpc.Server }
+// countingRegistrar registers services whose unary requests are counted before they are decoded. By itself, gRPC decodes a
+// request before any interceptor runs. With AdmitFirst, a request stays unread until interceptUnary calls receiveRequest.
+type countingRegistrar struct {
+	*grpc.Server
+	admitFirst bool
+}
 
 // unreadKey is the key in a context of the function that reads the request of the call.
 type unreadKey struct{}
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (d lateDecoder) RegisterService(desc *grpc.ServiceDesc, impl any) {
-	late := *desc
-	late.Methods = slices.Clone(desc.Methods)
-	leaveEmpty := func(any) error { return nil }
+func (r countingRegistrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
+	counting := *desc
+	counting.Methods = slices.Clone(desc.Methods)
 	for i, method := range desc.Methods {
-		late.Methods[i].Handler = func(srv any, ctx context.Context, read func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
-			return method.Handler(srv, context.WithValue(ctx, unreadKey{}, read), leaveEmpty, interceptor)
+		if r.admitFirst {
+			counting.Methods[i].Handler = decodeLater(method.Handler)
+		} else {
+			counting.Methods[i].Handler = decodeCounted(method.Handler)
 		}
 	}
-	d.Server.RegisterService(&late, impl)
+	r.Server.RegisterService(&counting, impl)
 }
 
-// receiveRequest fills the request of a unary call. A call from within the process has its request already.
+func decodeLater(handler grpc.MethodHandler) grpc.MethodHandler {
+	leaveEmpty := func(any) error { return nil }
+	return func(srv any, ctx context.Context, read func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		return handler(srv, context.WithValue(ctx, unreadKey{}, read), leaveEmpty, interceptor)
+	}
+}
+
+func decodeCounted(handler grpc.MethodHandler) grpc.MethodHandler {
+	return func(srv any, ctx context.Context, read func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		decode := func(req any) error { return StatusFromError(receiveCounted(read, req)) }
+		return handler(srv, ctx, decode, interceptor)
+	}
+}
+
+// receiveRequest fills the request of a unary call. A call from within the process, or without AdmitFirst, has its request already.
 func receiveRequest(ctx context.Context, req any) error {
 	read, unread := ctx.Value(unreadKey{}).(func(any) error)
 	if !unread {

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -54,6 +55,14 @@ func TestRequestsWithTooManyElementsAreNotDecoded(t *testing.T) {
 	const past, pastSteps, transitions = 620, 3, 4
 	batch := emptyElements(1, n)
 	step := nested(past, emptyElements(pastSteps, n))
+	servers := map[string]struct {
+		opts APIOptions
+		want codes.Code
+	}{
+		"embedded":       {APIOptions{}, codes.InvalidArgument},
+		"known caller":   {APIOptions{AdmitFirst: true}, codes.InvalidArgument},
+		"unknown caller": {APIOptions{AdmitFirst: true, Authenticator: denyAll{}}, codes.Unauthenticated},
+	}
 	for _, c := range []struct {
 		name, method string
 		data         []byte
@@ -68,12 +77,12 @@ func TestRequestsWithTooManyElementsAreNotDecoded(t *testing.T) {
 		{"a batch on a stream of calls", spexv1.InstanceService_Calls_FullMethodName, nested(1, nested(callBatch, batch))},
 		{"a step on a stream of calls", spexv1.InstanceService_Calls_FullMethodName, nested(1, nested(callTransition, step))},
 	} {
-		for want, opts := range map[codes.Code]APIOptions{codes.InvalidArgument: {}, codes.Unauthenticated: {Authenticator: denyAll{}}} {
-			t.Run(c.name+"/"+want.String(), func(t *testing.T) {
-				h := startAPI(t, &fakeBackend{}, opts)
+		for name, server := range servers {
+			t.Run(c.name+"/"+name, func(t *testing.T) {
+				h := startAPI(t, &fakeBackend{}, server.opts)
 				var err error
 				used := allocated.By(func() { err = exchange(t, h, c.method, slices.Clone(c.data)) })
-				if status.Code(err) != want {
+				if status.Code(err) != server.want {
 					t.Errorf("the error is %v", err)
 				}
 				if used > 10*len(c.data) {
@@ -85,13 +94,24 @@ func TestRequestsWithTooManyElementsAreNotDecoded(t *testing.T) {
 }
 
 func TestAnUnknownCallerIsRefusedBeforeItsRequestIsRead(t *testing.T) {
-	h := startAPI(t, &fakeBackend{}, APIOptions{Authenticator: denyAll{}})
+	h := startAPI(t, &fakeBackend{}, APIOptions{AdmitFirst: true, Authenticator: denyAll{}})
 	stream, err := h.conn.NewStream(apiContext(t), &grpc.StreamDesc{ClientStreams: true}, spexv1.InstanceService_TransitionBatch_FullMethodName)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := stream.RecvMsg(new(spexv1.TransitionBatchResponse)); reasonIn(err) != typesv1.Reason_REASON_UNAUTHENTICATED {
 		t.Errorf("a call that never sends its request: %v", err)
+	}
+}
+
+func TestTheOutermostInterceptorOfAnEmbedderSeesTheRequest(t *testing.T) {
+	echo := func(_ context.Context, req any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+		return &spexv1.StepResponse{Id: req.(*spexv1.TransitionRequest).GetId()}, nil
+	}
+	h := startAPI(t, &fakeBackend{}, APIOptions{ServerOptions: []grpc.ServerOption{grpc.UnaryInterceptor(echo)}})
+	resp, err := h.instances.Transition(apiContext(t), &spexv1.TransitionRequest{Id: "order-7"})
+	if resp.GetId() != "order-7" {
+		t.Errorf("the interceptor saw the identifier %q: %v", resp.GetId(), err)
 	}
 }
 
