@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/transport/rpc"
 )
 
@@ -48,9 +49,10 @@ func (s *Server) serveClients() error {
 const apiWorkers = 256
 
 func (s *Server) newAPI() *grpc.Server {
+	s.requests = inflight.New(s.cfg.Memory.TotalBytes)
 	opts := rpc.APIOptions{
 		Logger: s.log, Metrics: s.cfg.Metrics, Lifecycle: s.lifecycle, Authenticator: s.guard, SlowRequest: s.cfg.SlowRequest, Trace: s.cfg.Tracing.Adopt(),
-		InProcess: &s.inProcess, AdmitFirst: true,
+		InProcess: &s.inProcess, AdmitFirst: true, Budget: s.requests,
 		Interceptors: []grpc.UnaryServerInterceptor{func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := s.gate.check(); err != nil && !isHealth(info.FullMethod) {
 				return nil, err

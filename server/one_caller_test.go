@@ -3,10 +3,17 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
@@ -14,6 +21,7 @@ import (
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -30,7 +38,8 @@ type smallNode struct {
 func startSmallNode(t *testing.T, instanceCache int64) smallNode {
 	s, err := Start(Config{
 		Name: "n1", ClusterName: "test", DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", MetricsListen: "127.0.0.1:0",
-		Expect: 1, Shards: 2, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(), Memory: memwatch.Config{TotalBytes: 24 << 20},
+		HTTPListen: "127.0.0.1:0",
+		Expect:     1, Shards: 2, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(), Memory: memwatch.Config{TotalBytes: 24 << 20},
 		InstanceCacheBytes: instanceCache,
 	})
 	if err != nil {
@@ -113,6 +122,50 @@ func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
 	}
 	if long, short := cost("long"), cost("short"); long > 3*short {
 		t.Errorf("a step allocates %d bytes for the long instance, and %d for the short one", long, short)
+	}
+}
+
+func TestGRPCAndHTTPShareTheBudgetForLargeRequests(t *testing.T) {
+	n := startSmallNode(t, 3<<20)
+	conn, err := grpc.NewClient(n.server.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	padding := strings.Repeat(" ", inflight.Medium)
+	post := func() int {
+		resp, err := http.Post("http://"+n.server.httpAddress()+"/v1/namespaces/default/specifications", "application/yaml",
+			strings.NewReader("name: s\ntransitions: [[a, b, c]]\n"+padding))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		return resp.StatusCode
+	}
+	if status := post(); status != http.StatusOK {
+		t.Errorf("with room: status %d", status)
+	}
+
+	// The first of these requests takes all room, and the others all places to wait. So the test waits for no refusal.
+	var others sync.WaitGroup
+	defer others.Wait()
+	ctx, release := context.WithCancel(t.Context())
+	defer release()
+	noPlace := make(chan struct{}, 10)
+	for range cap(noPlace) {
+		others.Go(func() {
+			if n.server.requests.Take(ctx, 24<<20) != nil {
+				noPlace <- struct{}{}
+			}
+		})
+	}
+	<-noPlace
+	if status := post(); status != http.StatusTooManyRequests {
+		t.Errorf("HTTP: status %d", status)
+	}
+	_, err = spexv1.NewInstanceServiceClient(conn).Transition(t.Context(), &spexv1.TransitionRequest{Id: padding})
+	if status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("gRPC: %.200v", err)
 	}
 }
 

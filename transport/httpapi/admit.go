@@ -28,7 +28,8 @@ func (a *API) admit(ctx context.Context, method string) error {
 	return nil
 }
 
-// guardBody refuses an unknown caller before its body is read, and has the elements of a body in JSON counted.
+// guardBody refuses an unknown caller before its body is read, holds room for the body, and has the elements of a body in
+// JSON counted.
 func (a *API) guardBody(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		body, bounded := r.Context().Value(boundedKey{}).(*boundedBody)
@@ -38,7 +39,14 @@ func (a *API) guardBody(next runtime.HandlerFunc) runtime.HandlerFunc {
 			return
 		}
 		method := methodOf(r)
-		if err := a.admitRequest(r, method); err != nil {
+		// The room is held until the handler returns, also if the client has left.
+		held, release := context.WithCancel(context.WithoutCancel(r.Context()))
+		defer release()
+		err := a.admitRequest(r, method)
+		if err == nil {
+			err = a.takeRoom(held, r, body)
+		}
+		if err != nil {
 			// Many clients read no answer until they have sent all. A client that expects "100 Continue" has sent nothing.
 			if r.Header.Get("Expect") == "" {
 				_, _ = io.Copy(io.Discard, body)

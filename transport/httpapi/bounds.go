@@ -23,9 +23,11 @@ type boundedBody struct {
 	control *http.ResponseController
 	// One goroutine reads the body, and another one may read these fields.
 	tooLong, tooSlow atomic.Bool
-	// elements, if set before the first Read, counts the body as JSON. tooMany is its refusal.
+	// elements, if set before the first Read, counts the body as JSON. arrived, if set, may refuse each piece of the body.
 	elements *elementCounter
-	tooMany  atomic.Pointer[error]
+	arrived  func(bytes int) error
+	// refusal is the error of elements or arrived.
+	refusal atomic.Pointer[error]
 }
 
 // bounded returns r with a body that is bounded in size and time. For a stream of steps, only the
@@ -50,13 +52,10 @@ func (a *API) bounded(w http.ResponseWriter, r *http.Request) *http.Request {
 // end the request later.
 func (b *boundedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.elements != nil {
-		b.elements.count(p[:n])
-		if refusal := b.elements.check(); refusal != nil {
-			b.tooMany.Store(&refusal)
-			_, _ = io.Copy(io.Discard, b.ReadCloser) // many clients read no answer until they have sent all
-			return 0, refusal
-		}
+	if refusal := b.check(p[:n]); refusal != nil {
+		b.refusal.Store(&refusal)
+		_, _ = io.Copy(io.Discard, b.ReadCloser) // many clients read no answer until they have sent all
+		return 0, refusal
 	}
 	if err == nil {
 		return n, nil
@@ -73,11 +72,25 @@ func (b *boundedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// check returns why the body is refused now that a further piece has arrived, or nil.
+func (b *boundedBody) check(piece []byte) error {
+	if b.arrived != nil {
+		if err := b.arrived(len(piece)); err != nil {
+			return err
+		}
+	}
+	if b.elements == nil {
+		return nil
+	}
+	b.elements.count(piece)
+	return b.elements.check()
+}
+
 // why returns the reason why the body was cut off, and nil if it was not.
 func (b *boundedBody) why() error {
 	switch {
-	case b.tooMany.Load() != nil:
-		return *b.tooMany.Load()
+	case b.refusal.Load() != nil:
+		return *b.refusal.Load()
 	case b.tooLong.Load():
 		return statusError(http.StatusRequestEntityTooLarge, typesv1.Reason_REASON_LIMIT_EXCEEDED,
 			"the body has more than %d bytes, which is the limit: send smaller requests", b.limit)

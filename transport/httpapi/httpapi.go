@@ -23,6 +23,7 @@ import (
 
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/wire/inflight"
 	gateway "github.com/spexio/spex/proto/gateway/spex/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -81,6 +82,8 @@ type Config struct {
 	// MaxBody, MaxUpload, MaxRequests, BodyTimeout and WriteTimeout replace the defaults.
 	MaxBody, MaxUpload, MaxRequests int64
 	BodyTimeout, WriteTimeout       time.Duration
+	// Budget, if set, bounds the bytes of the bodies and lines under way.
+	Budget *inflight.Budget
 }
 
 // API is the HTTP side of one node. Create one with New. It is safe for concurrent use.

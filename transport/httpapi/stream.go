@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -43,12 +44,16 @@ func (a *API) transitionStream(ctx context.Context, w http.ResponseWriter, r *ht
 	if err != nil {
 		return err
 	}
+	lines := &lineReader{
+		ctx: ctx, budget: a.cfg.Budget, body: bufio.NewReaderSize(r.Body, inflight.Small),
+		timeout: a.cfg.BodyTimeout, cutOff: func() { _ = control.SetReadDeadline(time.Now()) },
+	}
 	sent := make(chan error, 1)
 	var reader sync.WaitGroup
 	reader.Go(func() {
 		// The order matters: CloseSend ends the results, and then the handler reads from sent.
 		var err error
-		if p := panics.Catch(func() { err = sendSteps(stream, r.Body) }); p != nil {
+		if p := panics.Catch(func() { err = sendSteps(stream, lines) }); p != nil {
 			err = a.panicked(r, p)
 		}
 		sent <- err
@@ -98,11 +103,16 @@ func (a *API) endStream(w http.ResponseWriter, r *http.Request, end error, wrote
 
 // sendSteps sends one step for each line, until the body ends. A line that cannot be read ends the
 // stream, but the steps on earlier lines are answered.
-func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.TransitionResult], body io.Reader) error {
-	lines := bufio.NewScanner(body)
-	lines.Buffer(make([]byte, 0, 4<<10), MaxLine)
-	for n := 1; lines.Scan(); n++ {
-		line := bytes.TrimSpace(lines.Bytes())
+func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.TransitionResult], lines *lineReader) error {
+	defer lines.close()
+	var end error
+	for n := 1; end == nil; n++ {
+		var line []byte
+		line, end = lines.next()
+		if end != nil && !errors.Is(end, io.EOF) {
+			break // a part of a line would hide why the stream has ended
+		}
+		line = bytes.TrimSpace(line)
 		if len(line) == 0 {
 			continue
 		}
@@ -124,10 +134,12 @@ func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.
 			return invalid("line %d: %v; this line and all after it were not applied", n, err)
 		}
 	}
-	switch err := lines.Err(); {
+	switch err := end; {
+	case errors.Is(err, inflight.ErrFull):
+		return refusalFor(fmt.Errorf("the lines without a result were not applied: %w", err))
 	case errors.Is(err, bufio.ErrTooLong):
 		return invalid("a line has more than %d bytes, which is the limit; this line and all after it were not applied", MaxLine)
-	case err == nil || errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded):
 		return nil
 	default:
 		return invalid("the body broke off: %v", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/wire/direct"
 	"github.com/spexio/spex/internal/wire/frames"
+	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -162,6 +163,8 @@ type APIOptions struct {
 	Interceptors []grpc.UnaryServerInterceptor
 	// InProcess, if set, gets the methods that record steps: the HTTP front of a server calls them without gRPC.
 	InProcess *direct.Conn
+	// Budget, if set, bounds the bytes of the requests under way. Unary requests count only with AdmitFirst.
+	Budget *inflight.Budget
 }
 
 func (o APIOptions) withDefaults() APIOptions {
@@ -243,7 +246,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	}
 	server := countingRegistrar{admitFirst: opts.AdmitFirst, Server: grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(unary...),
-		grpc.ChainStreamInterceptor(countStreams, s.interceptStream),
+		grpc.ChainStreamInterceptor(s.countStreams, s.interceptStream),
 		grpc.KeepaliveParams(ServerKeepalive()),
 		grpc.KeepaliveEnforcementPolicy(ServerKeepalivePolicy()),
 		grpc.MaxRecvMsgSize(MaxRequestBytes),

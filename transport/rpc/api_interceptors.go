@@ -43,7 +43,7 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 	if err != nil {
 		return nil, err
 	}
-	if err := receiveRequest(ctx, req); err != nil {
+	if err := s.receiveRequest(arrived, info.FullMethod, req); err != nil {
 		return nil, err
 	}
 	nameless = lacksRequestID(req)

@@ -18,8 +18,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A decoded request can take a hundred times its size. So the API admits the caller first, then reads the request, then counts
-// its elements, and only then decodes it.
+// A decoded request can take a hundred times its size. So the API admits the caller first, then reads the request when the
+// budget has room, then counts its elements, and only then decodes it.
 
 // countingRegistrar registers services whose unary requests are counted before they are decoded. By itself, gRPC decodes a
 // request before any interceptor runs. With AdmitFirst, a request stays unread until interceptUnary calls receiveRequest.
@@ -60,22 +60,37 @@ func decodeCounted(handler grpc.MethodHandler) grpc.MethodHandler {
 }
 
 // receiveRequest fills the request of a unary call. A call from within the process, or without AdmitFirst, has its request already.
-func receiveRequest(ctx context.Context, req any) error {
+func (s *apiServer) receiveRequest(ctx context.Context, method string, req any) error {
 	read, unread := ctx.Value(unreadKey{}).(func(any) error)
 	if !unread {
 		return nil
+	}
+	if in := s.newIntake(ctx, method); in != nil {
+		return receiveCounted(in.read, req)
 	}
 	return receiveCounted(read, req)
 }
 
 // countStreams is the interceptor that has the messages of streams counted before they are decoded.
-func countStreams(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	return handler(srv, countingStream{ss})
+func (s *apiServer) countStreams(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	in := s.newIntake(ss.Context(), info.FullMethod)
+	if in == nil {
+		return handler(srv, countingStream{ss, ss.RecvMsg})
+	}
+	read := in.readBriefly
+	if info.FullMethod == spexv1.InstanceService_Calls_FullMethodName || info.FullMethod == spexv1.InstanceService_TransitionStream_FullMethodName {
+		read = in.read // the handler gives the room back
+	}
+	ctx := context.WithValue(ss.Context(), intakeKey{}, in)
+	return handler(srv, countingStream{&contextStream{ss, ctx}, read})
 }
 
-type countingStream struct{ grpc.ServerStream }
+type countingStream struct {
+	grpc.ServerStream
+	read func(any) error
+}
 
-func (s countingStream) RecvMsg(m any) error { return receiveCounted(s.ServerStream.RecvMsg, m) }
+func (s countingStream) RecvMsg(m any) error { return receiveCounted(s.read, m) }
 
 // receiveCounted reads a message, and decodes it unless it has too many elements. Whoever asks for a *frames.Raw has to count.
 func receiveCounted(read func(any) error, into any) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 
 	"google.golang.org/grpc"
 
@@ -59,6 +60,7 @@ type stepStream struct {
 	arrived  chan *batch.Step // closed by the receiver; never full, since it is as large as the window
 	finished chan *stepCall   // never full, since it has room for every call
 	calls    workers.Pool
+	rooms    sync.Map // the *room of each large *batch.Step, until its answer
 
 	recvErr error // why the receiver ended; set before arrived is closed
 	lanes   map[fsm.Key]*lane
@@ -86,6 +88,7 @@ func (t *stepStream) receive() {
 	defer panics.Recover(func(p *panics.Panic) {
 		t.recvErr = t.api.panicked(spexv1.InstanceService_TransitionStream_FullMethodName, p)
 	})
+	in := intakeOf(t.ctx)
 	for {
 		select {
 		case t.window <- struct{}{}:
@@ -99,7 +102,11 @@ func (t *stepStream) receive() {
 			return
 		}
 		req.Namespace = cmp.Or(req.Namespace, api.DefaultNamespace) // part of the key of its lane
-		t.arrived <- &batch.Step{Request: req}
+		step := &batch.Step{Request: req}
+		if room := in.handOver(); room != nil {
+			t.rooms.Store(step, room)
+		}
+		t.arrived <- step
 	}
 }
 
@@ -119,7 +126,9 @@ func (t *stepStream) run() error {
 		select {
 		case step, ok := <-arrived:
 			if !ok {
-				if !errors.Is(t.recvErr, io.EOF) {
+				if lacksRoom(t.recvErr) {
+					end = t.recvErr // after the answers to all earlier steps
+				} else if !errors.Is(t.recvErr, io.EOF) {
 					return t.recvErr
 				}
 				arrived = nil
@@ -271,6 +280,9 @@ func (t *stepStream) answer(steps []*batch.Step) error {
 		}
 		t.api.metrics.inFlight.Dec()
 		t.held--
+		if r, large := t.rooms.LoadAndDelete(step); large {
+			r.(*room).leave()
+		}
 		<-t.window
 	}
 	return nil

@@ -23,10 +23,15 @@ import (
 func (t *callStream) begin(data []byte) error {
 	arrived := t.api.opts.Now()
 	t.api.crowd.arrived(t, arrived)
+	room := t.room
 	var steps []*batch.Step
 	start := func() {
 		for _, part := range batch.Independent(steps) {
-			t.workers.Go(func() { t.takeSteps(part, arrived) })
+			room.enter()
+			t.workers.Go(func() {
+				defer room.leave()
+				t.takeSteps(part, arrived)
+			})
 		}
 		steps = nil
 	}
@@ -116,7 +121,10 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 
 // callInTurn has a worker answer a call. While other streams are busy too, the call waits for its turn.
 func (t *callStream) callInTurn(f frames.Frame, arrived time.Time) {
+	room := t.room
+	room.enter()
 	call := func() {
+		defer room.leave()
 		defer panics.Recover(t.failAfterPanic)
 		if field, answer, err := t.dispatch(f); err != nil {
 			t.refuse(f.Tag, err)

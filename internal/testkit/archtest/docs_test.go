@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/deviations"
+	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
@@ -87,6 +88,10 @@ var limits = map[string]any{
 	"api.DefaultDeviations":         api.DefaultDeviations,
 	"api.MaxDeviationIDs":           api.MaxDeviationIDs,
 	"deviations.MemoryPerPart":      deviations.MemoryPerPart,
+	"inflight.Small":                inflight.Small,
+	"inflight.Medium":               inflight.Medium,
+	"inflight.Share":                inflight.Share,
+	"inflight.Patience":             inflight.Patience,
 	"api.MaxOccurrences":            api.MaxOccurrences,
 	"api.MaxModelEvents":            api.MaxModelEvents,
 	"api.MaxWatchSpecs":             api.MaxWatchSpecs,
