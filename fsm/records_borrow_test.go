@@ -3,10 +3,14 @@ package fsm
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/testkit/allocated"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -104,5 +108,25 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 		if !other.Resize(longRecordBytes, 0) {
 			t.Errorf("%s, and the reserve lacks memory", name)
 		}
+	}
+}
+
+func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
+	key := Key{"default", "long"}
+	l, s := borrower(t, reserve.New(16<<20, func() {}))
+	beginLong(l, key)
+	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
+	l.entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)
+	var w *writeBack
+	used := allocated.By(func() {
+		w = s.records.freeze()
+		w.prepare()
+	})
+	long := slices.MaxFunc(w.batch.Pairs, func(a, b kv.Pair) int { return len(a.Value) - len(b.Value) })
+	if len(long.Value) < 999*len(data) || long.Rest != "" {
+		t.Fatalf("the store must join a value of %d bytes with a rest of %d", len(long.Value), len(long.Rest))
+	}
+	if used > len(long.Value)*3/2 {
+		t.Errorf("a value of %d bytes has allocated %d", len(long.Value), used)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -91,8 +92,14 @@ func (s *Store) Get(keys [][]byte, found func(int, []byte)) error {
 		if err != nil {
 			return err
 		}
-		err = get(it, keys, found)
-		return errors.Join(err, d.iterators.put(it, epoch, !d.shared.scarce()))
+		var huge atomic.Bool // an idle iterator would keep each version of such a value in memory
+		err = get(it, keys, func(i int, value []byte) {
+			if len(value) >= hugeBytes {
+				huge.Store(true)
+			}
+			found(i, value)
+		})
+		return errors.Join(err, d.iterators.put(it, epoch, !huge.Load() && !d.shared.scarce()))
 	})
 }
 

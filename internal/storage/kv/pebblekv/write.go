@@ -80,6 +80,7 @@ func (d *database) write(b kv.Batch, removed int64) error {
 	if err := d.ingest(drop, tables...); err != nil {
 		return err
 	}
+	d.dropEarlierVersions(pairs)
 	d.removals = removals
 	d.removed.Store(removed)
 	d.duringPurge, _ = d.duringPurge.with(pairs)
