@@ -67,7 +67,12 @@ func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.Loss
 		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
 			report.Data = st.cmd.GetData()
 		}
-		s.report(report)
+		if s.hasVersionOf(of) {
+			s.report(report)
+			continue
+		}
+		s.reports.Add(report, s.now)
+		s.ledger.TakeUnknown(report)
 	}
 }
 

@@ -105,13 +105,21 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 // forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
 // Deviations from after the deletion stay, since they are listed.
 func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
-	for other := range s.specs {
-		if talliedSpec(other) == talliedSpec(dropped) {
-			return
-		}
+	if s.hasVersionOf(dropped) {
+		return
 	}
 	s.tallies.Forget(talliedSpec(dropped))
 	s.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+}
+
+// hasVersionOf reports whether the shard has any version of a specification.
+func (s *Shard) hasVersionOf(key SpecKey) bool {
+	for other := range s.specs {
+		if talliedSpec(other) == talliedSpec(key) {
+			return true
+		}
+	}
+	return false
 }
 
 // specForNew returns the specification of a new instance. The caller must first check whether the request was

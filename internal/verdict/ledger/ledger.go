@@ -23,6 +23,9 @@ import (
 // MaxNamed bounds the entries of one kind for a version that name a state or a transition: programs choose these names freely.
 const MaxNamed = 1000
 
+// maxWithUnknown is the number of entries from which specifications that the shard lacks get no more.
+const maxWithUnknown = 5 * MaxNamed
+
 // Ledger has the entries of a shard. The caller must guard it with a lock.
 type Ledger struct {
 	entries sorted.Tree[*Entry]
@@ -64,6 +67,24 @@ func (l Ledger) Take(r *statev1.ReportRecord) {
 		e.Count, e.Course = 0, Course{}
 	}
 	l.Add(e)
+}
+
+// TakeUnknown is Take for a lost step of a specification that the shard lacks. That may exist nowhere, and then nothing ever frees
+// its entries. A token for all namespaces can name any number of them, so the size of the whole ledger is the bound: first new
+// entries lose their action, and then their specification.
+func (l Ledger) TakeUnknown(r *statev1.ReportRecord) {
+	k, _ := KeyOf(r)
+	fits := func(most int) bool {
+		_, exists := l.entries.Get(&Entry{Key: k})
+		return exists || l.entries.Len() < most
+	}
+	if !fits(MaxNamed) {
+		k = group(k)
+	}
+	if !fits(maxWithUnknown) {
+		k = Key{Kind: k.Kind}
+	}
+	l.Add(entryOf(k, r))
 }
 
 // TakeOld is Take for a report from before the ledger. Timeouts were no deviations then, so those that are over stay none. The
