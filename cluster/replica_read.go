@@ -9,9 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
@@ -144,7 +146,11 @@ func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviation
 		return nil, err
 	}
 	most := r.node.lists.Share(int(r.node.catalog.machine.Cluster().Shards))
-	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, most, r.node.clock.Now())
+	now := r.node.clock.Now()
+	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, most, now)
+	if clock.LogAhead(r.machine.Time(), now) > 0 {
+		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.LogAhead})
+	}
 	boundDeviations(resp)
 	return resp, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -174,6 +175,41 @@ func missed(t *testing.T, cl *client.Client) (count uint64) {
 	return count
 }
 
+// whyIncomplete returns the kind of the blind spot for which both gates of a specification fail, or "".
+func whyIncomplete(t *testing.T, cl *client.Client, spec string) string {
+	t.Helper()
+	resp, err := cl.FindDeviations(testContext(t), &spexv1.ListDeviationsRequest{Spec: spec, OnlyList: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	kind := triage.Incomplete(resp).GetKind()
+	if s := resp.GetSummary(); kind != "" && (s.GetGate() == "" || s.GetUncheckedGate() == "") {
+		t.Errorf("a gate passes with the blind spot %q: %v", kind, s)
+	}
+	return kind
+}
+
+// Timeouts wait for the watermarks of a catalog that has lost its majority, while their shard still serves.
+func TestTheListSaysThatDeadlinesWaitForTheCatalog(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := Start(t, Options{Shards: 1, Replicas: 1})
+		cl := c.Client()
+		apply(t, cl, shortLived())
+		mustInit(t, cl, "brief", "waits")
+		survivor := c.Leader(0, 1)
+		cl = c.Client(survivor)
+		c.Kill((survivor + 1) % 3)
+		c.Kill((survivor + 2) % 3)
+		time.Sleep(20 * time.Second)
+		if n := missed(t, cl); n != 0 {
+			t.Fatalf("%d timeouts have not waited", n)
+		}
+		if kind := whyIncomplete(t, cl, "brief"); kind != triage.OldCatalog {
+			t.Errorf("the list has the blind spot %q", kind)
+		}
+	})
+}
+
 // All clocks are days ahead for one write, and are corrected. The status says so, and both ways back work.
 func TestTheClocksComeBack(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
@@ -214,6 +250,13 @@ func TestTheClocksComeBack(t *testing.T) {
 		wantOlderThanADay(t, cl, 0)
 		holdFor()
 		time.Sleep(5 * time.Second)
+		if kind := whyIncomplete(t, cl, "parcel"); kind != triage.LogAhead {
+			t.Errorf("no deadline passes, and the list has the blind spot %q", kind)
+		}
+		apply(t, cl, pingPong("timeless"))
+		if kind := whyIncomplete(t, cl, "timeless"); kind != "" {
+			t.Errorf("a specification without deadlines has the blind spot %q", kind)
+		}
 		if n := missed(t, cl); n != 0 {
 			t.Errorf("%d deadlines have passed by the time of the log", n)
 		}
@@ -244,6 +287,9 @@ func TestTheClocksComeBack(t *testing.T) {
 		wantOnce(cl, "after-the-restore")
 		if logIsAhead(c) {
 			t.Error("the restore has carried the time into the new cluster")
+		}
+		if kind := whyIncomplete(t, cl, "parcel"); kind != "" {
+			t.Errorf("after the restore, the list has the blind spot %q", kind)
 		}
 		time.Sleep(30 * time.Second)
 		if n := missed(t, cl); n != 0 {

@@ -26,6 +26,7 @@ const (
 	SourceLost     = "source_lost"
 	ImpossibleTime = "impossible_time"
 	Due            = "due"
+	LogAhead       = "log_ahead"
 	OlderVersion   = "older_version"
 	NoSteps        = "no_steps"
 	Learning       = "learning"
@@ -43,7 +44,8 @@ const (
 // Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.
 func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
 	for _, b := range resp.GetBlindSpots() {
-		if kind := b.GetKind(); kind == ShardSilent || kind == Truncated || kind == OldCatalog || kind == Due {
+		switch b.GetKind() {
+		case ShardSilent, Truncated, OldCatalog, Due, LogAhead:
 			return b
 		}
 	}
@@ -101,7 +103,10 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
 		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all servers are upgraded: see 'spex cluster upgrade'.")
 	}
-	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Due }) {
+	logAhead := slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == LogAhead })
+	if logAhead && f.hasDeadlines() { // in place of Due, for which a gate would wait in vain
+		add(LogAhead, "", 0, "No deadline passes, since the time in the Raft log is ahead of the cluster's clock: see 'spex cluster status'.")
+	} else if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Due }) {
 		add(Due, "", 0, "Deadlines have passed that are not reported yet: try again in a moment.")
 	}
 	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLost(f.Watermarks, req, now))
@@ -150,6 +155,20 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	list = append(list, f.uncheckedRules(req)...)
 	slices.SortStableFunc(list, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(a.Spec, b.Spec) })
 	return list
+}
+
+// hasDeadlines reports whether a version of a specification has a timeout, or a rule that expects a step.
+func (f Findings) hasDeadlines() bool {
+	expects := func(r *typesv1.Rule) bool { return len(r.GetExpect()) > 0 }
+	for _, s := range f.Specs {
+		for _, v := range s.Versions {
+			d := v.Definition
+			if d.GetTransitionTimeout() != nil || len(d.GetTimeouts()) > 0 || slices.ContainsFunc(d.GetRules(), expects) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func evaluations(c *typesv1.RuleCounts) uint64 {

@@ -142,6 +142,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "impossible time")
 		case Due:
 			clause = "passed deadlines are still being reported"
+		case LogAhead:
+			clause = "no deadline passes"
 		case OlderVersion:
 			clause = wording.Count(count, "instance") + " without the newest rules"
 		case NoSteps:
