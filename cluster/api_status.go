@@ -25,7 +25,7 @@ func (n *Node) Version() *spexv1.GetVersionResponse {
 	cluster := n.catalog.machine.Cluster()
 	v := &spexv1.GetVersionResponse{
 		Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version(), ClusterId: cluster.ID,
-		ClusterFeatureLevel: cluster.FeatureLevel, Recovered: lastRecovery(n.catalog.machine),
+		ClusterFeatureLevel: cluster.FeatureLevel, Recovered: lastRecovery(n.catalog.machine), Time: timestamppb.New(n.clock.Now()),
 	}
 	if restore := n.catalog.machine.Restored(); restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE {
 		v.Restored, v.RestoredTo = true, restore.GetTimeUnixNano()

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 // ResultJSON is a backup in JSON.
@@ -104,8 +105,12 @@ cluster stay, also of the one that this cluster was restored from.`,
 			ctx := cmd.Context()
 			a.EndsSlowly("removing the unfinished backup", nil)
 			return withClient(ctx, a, func(c *client.Client) error {
+				now, err := view.ClusterClock(ctx, a, c) // --keep takes a backup that began a day before this one for abandoned
+				if err != nil {
+					return err
+				}
 				seen := startMeter(a, "backing up", 0)
-				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: a.Now, Progress: seen.add, Counted: seen.count})
+				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: now, Progress: seen.add, Counted: seen.count})
 				seen.stop()
 				if err != nil {
 					return err

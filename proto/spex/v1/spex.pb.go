@@ -9460,8 +9460,10 @@ type GetVersionResponse struct {
 	// The feature level that the cluster has begun; feature_level is the highest that this node knows.
 	ClusterFeatureLevel uint32 `protobuf:"varint,6,opt,name=cluster_feature_level,json=clusterFeatureLevel,proto3" json:"cluster_feature_level,omitempty"`
 	// The time of the restored backup, and that of the last `spex recover` of a shard, in Unix nanoseconds. Each is 0 if there was none.
-	RestoredTo    int64 `protobuf:"varint,7,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
-	Recovered     int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	RestoredTo int64 `protobuf:"varint,7,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
+	Recovered  int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// The cluster's clock, as in the status, which not every caller may read. Absent from an earlier release.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9550,6 +9552,13 @@ func (x *GetVersionResponse) GetRecovered() int64 {
 		return x.Recovered
 	}
 	return 0
+}
+
+func (x *GetVersionResponse) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
 }
 
 // ClusterSettings limit the past data that the cluster keeps, and say whether it splits shards by itself.
@@ -11622,7 +11631,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x18\n" +
 	"\acommand\x18\x03 \x01(\tR\acommand\x12\x1c\n" +
 	"\tautomatic\x18\x04 \x01(\bR\tautomatic\"\x13\n" +
-	"\x11GetVersionRequest\"\xa0\x02\n" +
+	"\x11GetVersionRequest\"\xd0\x02\n" +
 	"\x12GetVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12#\n" +
 	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x1d\n" +
@@ -11634,7 +11643,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x15cluster_feature_level\x18\x06 \x01(\rR\x13clusterFeatureLevel\x12\x1f\n" +
 	"\vrestored_to\x18\a \x01(\x03R\n" +
 	"restoredTo\x12\x1c\n" +
-	"\trecovered\x18\b \x01(\x03R\trecovered\"\xe3\x01\n" +
+	"\trecovered\x18\b \x01(\x03R\trecovered\x12.\n" +
+	"\x04time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe3\x01\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +
@@ -12197,96 +12207,97 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	130, // 202: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
 	97,  // 203: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
 	98,  // 204: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	148, // 205: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	101, // 206: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	101, // 207: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	148, // 208: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	101, // 209: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 210: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	148, // 211: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	106, // 212: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	106, // 213: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	106, // 214: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	107, // 215: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	98,  // 216: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 217: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	148, // 218: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	120, // 219: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 220: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 221: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 222: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 223: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 224: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 225: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 226: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 227: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 228: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 229: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 230: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 231: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 232: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 233: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 234: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 235: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 236: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 237: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 238: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 239: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 240: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 241: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 242: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 243: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	83,  // 244: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	92,  // 245: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	99,  // 246: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	102, // 247: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	104, // 248: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	108, // 249: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	110, // 250: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	112, // 251: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	114, // 252: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	116, // 253: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	118, // 254: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 255: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 256: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 257: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 258: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 259: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 260: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 261: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 262: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 263: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 264: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 265: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 266: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 267: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 268: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 269: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 270: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 271: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 272: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 273: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 274: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	88,  // 275: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 276: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 277: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 278: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	87,  // 279: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	96,  // 280: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	100, // 281: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	103, // 282: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	105, // 283: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	109, // 284: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	111, // 285: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	113, // 286: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	115, // 287: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	117, // 288: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	119, // 289: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	255, // [255:290] is the sub-list for method output_type
-	220, // [220:255] is the sub-list for method input_type
-	220, // [220:220] is the sub-list for extension type_name
-	220, // [220:220] is the sub-list for extension extendee
-	0,   // [0:220] is the sub-list for field type_name
+	130, // 205: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	148, // 206: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	101, // 207: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	101, // 208: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	148, // 209: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	101, // 210: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 211: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	148, // 212: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	106, // 213: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	106, // 214: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	106, // 215: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	107, // 216: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	98,  // 217: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 218: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	148, // 219: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	120, // 220: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 221: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 222: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 223: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 224: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 225: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 226: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 227: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 228: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 229: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 230: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 231: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 232: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 233: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 234: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 235: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 236: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 237: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 238: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 239: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 240: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 241: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 242: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 243: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 244: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	83,  // 245: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	92,  // 246: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	99,  // 247: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	102, // 248: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	104, // 249: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	108, // 250: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	110, // 251: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	112, // 252: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	114, // 253: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	116, // 254: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	118, // 255: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 256: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 257: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 258: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 259: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 260: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 261: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 262: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 263: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 264: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 265: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 266: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 267: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 268: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 269: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 270: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 271: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 272: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 273: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 274: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 275: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	88,  // 276: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 277: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 278: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 279: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	87,  // 280: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	96,  // 281: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	100, // 282: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	103, // 283: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	105, // 284: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	109, // 285: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	111, // 286: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	113, // 287: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	115, // 288: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	117, // 289: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	119, // 290: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	256, // [256:291] is the sub-list for method output_type
+	221, // [221:256] is the sub-list for method input_type
+	221, // [221:221] is the sub-list for extension type_name
+	221, // [221:221] is the sub-list for extension extendee
+	0,   // [0:221] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

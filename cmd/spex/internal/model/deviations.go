@@ -91,13 +91,18 @@ func (f deviationsFlags) request(ids []string, a *cli.App) (req *spexv1.ListDevi
 	if a.Options.Output != cli.OutputJSON { // programs rely on the order by count
 		req.Order = spexv1.DeviationOrder_DEVIATION_ORDER_WORST
 	}
-	if req.Since, err = parsePast(f.since, a.Now(), 0); err != nil {
-		return nil, cli.Usagef("--since: %v", err)
+	return req, f.setRange(req, a.Now()) // so that a mistake shows without a server; list sets it by the cluster's clock
+}
+
+// setRange gives a request the times of --since and --until.
+func (f deviationsFlags) setRange(req *spexv1.ListDeviationsRequest, now time.Time) (err error) {
+	if req.Since, err = parsePast(f.since, now, 0); err != nil {
+		return cli.Usagef("--since: %v", err)
 	}
-	if req.Until, err = parsePast(f.until, a.Now(), 24*time.Hour); err != nil {
-		return nil, cli.Usagef("--until: %v", err)
+	if req.Until, err = parsePast(f.until, now, 24*time.Hour); err != nil {
+		return cli.Usagef("--until: %v", err)
 	}
-	return req, nil
+	return nil
 }
 
 // parsePast reads a point in time, or the duration since then. A day stands for so long after its beginning. An empty text is nil.
@@ -118,6 +123,15 @@ func parsePast(text string, now time.Time, inDay time.Duration) (*timestamppb.Ti
 }
 
 func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) error {
+	if req.Since != nil || req.Until != nil {
+		now, err := view.ClusterClock(ctx, a, c)
+		if err != nil {
+			return err
+		}
+		if err := f.setRange(req, now()); err != nil {
+			return err
+		}
+	}
 	req.WithDue = f.gates.Any()
 	resp, err := view.ListDeviations(ctx, a, c, req)
 	if err != nil {
@@ -202,6 +216,13 @@ It needs the role owner, and 'spex changes' shows who did it.`,
 				return cli.Usagef("%v", api.ErrorOf(err).Message)
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				if until != "" {
+					end, err := expiryInCluster(cmd.Context(), a, c, "--until", until)
+					if err != nil {
+						return err
+					}
+					req.Until = timestamppb.New(end)
+				}
 				resp, err := c.MarkDeviations(cmd.Context(), &req)
 				if err != nil {
 					return err

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -120,6 +121,11 @@ day ends, UTC) or a time (2026-12-31T18:00:00Z).`,
 		}
 		raiseTimeout(a, cmd)
 		return a.WithClient(cmd.Context(), func(c *client.Client) error {
+			if expires != "" {
+				if acceptance.Expires, err = expiryInCluster(cmd.Context(), a, c, "--expires", expires); err != nil {
+					return err
+				}
+			}
 			if flags.dryRun {
 				return look.Preview(cmd.Context(), a, c, acceptance)
 			}
@@ -154,6 +160,20 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 		return notOver(t, text, now)
 	}
 	return time.Time{}, fmt.Errorf("%q is neither a duration above zero (36h, 30d), nor a day (2026-12-31), nor a time (2026-12-31T18:00:00Z)", text)
+}
+
+// expiryInCluster is parseExpiry by the cluster's clock, for the value of a flag. By a clock that is ahead, a deviation would pass
+// the gates for longer than the user said.
+func expiryInCluster(ctx context.Context, a *cli.App, c *client.Client, flag, text string) (time.Time, error) {
+	now, err := view.ClusterClock(ctx, a, c)
+	if err != nil {
+		return time.Time{}, err
+	}
+	end, err := parseExpiry(text, now())
+	if err != nil {
+		return time.Time{}, cli.Usagef("%s: %v", flag, err)
+	}
+	return end, nil
 }
 
 func notOver(t time.Time, text string, now time.Time) (time.Time, error) {
