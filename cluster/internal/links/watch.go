@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -151,19 +152,21 @@ func (w *Watch) MayLead(ctx context.Context, voters []string) bool {
 	if missing <= 0 || len(unreached) == 0 {
 		return true
 	}
-	var calls sync.WaitGroup
+	var calls panics.Group // a peer's request waits for these calls
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(ctx, w.node.Every/4)
 	defer cancel()
-	results := make(chan error, len(unreached))
+	results := make(chan bool, len(unreached))
 	for _, id := range unreached {
 		calls.Go(func() {
+			reached := false
+			defer func() { results <- reached }() // also after a panic
 			_, err := w.node.Ask(ctx, id)
-			results <- err
+			reached = err == nil
 		})
 	}
 	for range unreached {
-		if err := <-results; err == nil {
+		if <-results {
 			missing--
 		}
 		if missing == 0 {

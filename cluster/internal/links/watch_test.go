@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -231,6 +232,21 @@ func TestANodeMayLeadAsSoonAsItsPeersAreBack(t *testing.T) {
 		c.block("")
 		if !c.watches["b"].MayLead(t.Context(), c.ids) {
 			t.Error("the node refuses until its next round")
+		}
+	})
+}
+
+func TestAPanicOfMayLeadReachesItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, "abc", "", "")
+		c.block("ba bc")
+		time.Sleep(10 * every)
+		node := c.node("b")
+		node.Ask = func(context.Context, string) (*peerv1.Links, error) { panic("a bug") }
+		w := New(node)
+		w.view.Store(c.watches["b"].view.Load())
+		if panics.Catch(func() { w.MayLead(t.Context(), c.ids) }) == nil {
+			t.Error("the panic is lost")
 		}
 	})
 }
