@@ -56,6 +56,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		if answers[i] != nil && answers[i].ClockOffsetNanos != nil {
 			st.ClockOffset = durationpb.New(time.Duration(answers[i].GetClockOffsetNanos()))
 		}
+		st.CallsOut = !st.Reachable && n.links.OnlyCalls(node.GetId())
 		if st.Gossip == "" {
 			st.Gossip = "unknown"
 			if node.GetId() == n.cfg.Self.GetId() {

@@ -161,6 +161,11 @@ func TestALeaderThatNobodyCanCallStepsDown(t *testing.T) {
 		if alarms := w.alarms(a); len(alarms) != 2 || !strings.Contains(alarms[0], want) {
 			t.Errorf("the alarms are %q, want two with %q", alarms, want)
 		}
+		for _, n := range w.Status(a).GetNodes() {
+			if n.GetCallsOut() != (n.GetId() == w.Server(deaf).NodeID()) {
+				t.Errorf("the status says of %s that it only calls out: %t", n.GetName(), n.GetCallsOut())
+			}
+		}
 		w.mustBeCalm(a, deaf)
 		w.open()
 	})

@@ -189,6 +189,9 @@ func (w *Watch) CutOff() string {
 	return fmt.Sprintf("%s, which leads the catalog, cannot call it: check --peer-advertise and the firewalls before its peer port", leader)
 }
 
+// OnlyCalls reports whether a peer keeps calling this node, and cannot be called.
+func (w *Watch) OnlyCalls(id string) bool { return w.view.Load().peers[id].oneWay >= failedRounds }
+
 // Alarms returns the faults of this node's links, a sentence each.
 func (w *Watch) Alarms() (alarms []string) {
 	if why := w.CutOff(); why != "" {

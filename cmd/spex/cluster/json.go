@@ -40,6 +40,7 @@ type nodeJSON struct {
 	State         string      `json:"state"`                   // `active`, `draining`, `decommissioning` or `removed`
 	Gossip        string      `json:"gossip"`                  // `alive`, `dead`, `left` or `unknown`
 	Reachable     bool        `json:"reachable"`               // it responded
+	CallsOut      bool        `json:"calls_out,omitempty"`     // it did not respond, but calls other nodes
 	Version       string      `json:"version"`                 // its release
 	Replicas      uint32      `json:"replicas"`                // how many replicas it has
 	Leaders       uint32      `json:"leaders"`                 // how many of them lead
@@ -110,6 +111,7 @@ func nodeToJSON(n *spexv1.NodeStatus) nodeJSON {
 		State:         stateName(n.GetState()),
 		Gossip:        n.GetGossip(),
 		Reachable:     n.GetReachable(),
+		CallsOut:      n.GetCallsOut(),
 		Version:       n.GetVersion(),
 		Replicas:      n.GetReplicas(),
 		Leaders:       n.GetLeaders(),

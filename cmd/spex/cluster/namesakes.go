@@ -39,10 +39,18 @@ func (s StatusJSON) withoutSharedNames() StatusJSON {
 
 // silenceProblem says what to do about a node that does not respond.
 func silenceProblem(n nodeJSON, all []nodeJSON) string {
+	if n.CallsOut {
+		return fmt.Sprintf("node %s runs, but cannot be called: open its peer port %s to the other nodes in your firewalls, and check its --peer-advertise",
+			nodeLabel(n.ID, n.Name), n.PeerAddress)
+	}
 	for _, other := range all {
 		if n.Name != "" && other.Name == n.Name && other.Reachable {
 			return fmt.Sprintf("node %s does not answer, and %s has its name now: run 'spex cluster remove %[1]s'", n.ID, other.ID)
 		}
+	}
+	if n.Gossip == "alive" {
+		return fmt.Sprintf("node %s does not answer, but ran a moment ago: if that lasts, open its peer port %s to the other nodes in your firewalls",
+			nodeLabel(n.ID, n.Name), n.PeerAddress)
 	}
 	return fmt.Sprintf("node %s does not answer: start it, or if it is lost for good, run 'spex cluster remove %s'", nodeLabel(n.ID, n.Name), n.ID)
 }

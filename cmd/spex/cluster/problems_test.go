@@ -109,3 +109,21 @@ func TestStatusReportsMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusAdvisesToRemoveNoNodeThatRuns(t *testing.T) {
+	for _, c := range []struct {
+		gossip   string
+		callsOut bool
+		want     string
+	}{
+		{"dead", true, "open its peer port 10.0.0.3:7500"},
+		{"alive", false, "open its peer port 10.0.0.3:7500"},
+		{"dead", false, "spex cluster remove n3-0001"},
+	} {
+		s := sixShards()
+		s.Nodes[2] = nodeToJSON(&spexv1.NodeStatus{Id: "n3-0001", Name: "n3", PeerAddress: "10.0.0.3:7500", Gossip: c.gossip, CallsOut: c.callsOut})
+		if got := statusProblems(s); len(got) != 1 || !strings.Contains(got[0], c.want) {
+			t.Errorf("gossip says %s, calls out %t: %q", c.gossip, c.callsOut, got)
+		}
+	}
+}

@@ -56,6 +56,8 @@ export function health(status) {
   const line = `${count(status.nodes.length, 'node')}, ${count(status.shards.length, 'shard')}, ${survives(least)}`;
   const names = nodes => list(nodes.map(n => label(status, n)));
   if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: `Steps of these shards wait. ${leaderless[0].no_leader ? `The reason: ${leaderless[0].no_leader}.` : 'Start the servers that do not answer.'}` };
+  const walled = lost.filter(n => n.calls_out);
+  if (walled.length) return { kind: 'violates', title: `${names(walled)} cannot be called`, line, what: `The server runs. Open its peer port ${walled[0].peer_address} to the other nodes in your firewalls.` };
   if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].id}` };
   if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${label(status, full[0])}` };
   if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Give the nodes more memory, or a smaller --instance-cache.' };

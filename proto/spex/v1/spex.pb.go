@@ -8685,7 +8685,9 @@ type NodeStatus struct {
 	// The highest feature level that the node supported when it last started; 0 from servers that do not tell.
 	FeatureLevel uint32 `protobuf:"varint,300,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// The zone that the node was started with; empty if it has none.
-	Zone          string `protobuf:"bytes,650,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,650,opt,name=zone,proto3" json:"zone,omitempty"`
+	// The node does not respond, but keeps calling the node that answered: it runs, and something blocks its peer port.
+	CallsOut      bool `protobuf:"varint,660,opt,name=calls_out,json=callsOut,proto3" json:"calls_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8851,6 +8853,13 @@ func (x *NodeStatus) GetZone() string {
 		return x.Zone
 	}
 	return ""
+}
+
+func (x *NodeStatus) GetCallsOut() bool {
+	if x != nil {
+		return x.CallsOut
+	}
+	return false
 }
 
 type ReplicaStatus struct {
@@ -11553,7 +11562,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10last_stored_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"1\n" +
 	"\x10GetStatusRequest\x12\x1d\n" +
 	"\n" +
-	"state_hash\x18\x01 \x01(\bR\tstateHash\"\xa6\x05\n" +
+	"state_hash\x18\x01 \x01(\bR\tstateHash\"\xc4\x05\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -11575,7 +11584,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12$\n" +
 	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\x12\x13\n" +
-	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\"\xe0\x02\n" +
+	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\x12\x1c\n" +
+	"\tcalls_out\x18\x94\x05 \x01(\bR\bcallsOut\"\xe0\x02\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
 	"\tnode_name\x18\x02 \x01(\tR\bnodeName\x12\x14\n" +
