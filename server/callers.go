@@ -24,7 +24,7 @@ func (s *Server) openGuard() (err error) {
 	if cfg.Auth.Mode == guard.On && plain && !isLoopback(cfg.PeerListen) {
 		return fmt.Errorf("--auth on needs TLS between nodes, or whoever reaches --peer-listen %s could speak for any caller: give --peer-tls-cert, --peer-tls-key and --peer-tls-ca, and finish a --tls-upgrade of the nodes first", cfg.PeerListen)
 	}
-	s.guard, err = guard.New(guard.Config{Mode: cfg.Auth.Mode, AdminTokens: cfg.Auth.AdminTokens, Holders: holders{s.gate}, Logger: s.log, Now: s.clusterTime})
+	s.guard, err = guard.New(guard.Config{Mode: cfg.Auth.Mode, AdminTokens: cfg.Auth.AdminTokens, Holders: holders{s.gate}, Logger: s.log, Clock: clusterClock{s}})
 	if err != nil {
 		return err
 	}

@@ -9,3 +9,8 @@ func (s *Server) clusterTime() time.Time {
 	}
 	return time.Now()
 }
+
+// clusterClock is clusterTime as a guard.Clock.
+type clusterClock struct{ server *Server }
+
+func (c clusterClock) Now() time.Time { return c.server.clusterTime() }

@@ -74,8 +74,13 @@ type Config struct {
 	AdminTokens string
 	Holders     Holders
 	Logger      *slog.Logger
-	// Now is the cluster's clock, by which tokens expire; nil means time.Now.
-	Now func() time.Time
+	// Clock is the cluster's clock, by which tokens expire; nil means that of the machine.
+	Clock Clock
+}
+
+// Clock tells the time. It is no function, so that a Config can be compared with ==.
+type Clock interface {
+	Now() time.Time
 }
 
 // Guard identifies callers. It is safe for concurrent use. The zero value and nil admit everybody.
@@ -99,9 +104,6 @@ type Guard struct {
 func New(cfg Config) (*Guard, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Now == nil {
-		cfg.Now = time.Now
 	}
 	g := &Guard{cfg: cfg, refreshing: make(chan struct{}, 1), held: map[*Caller]struct{}{}}
 	g.refusals.log = cfg.Logger
@@ -172,7 +174,7 @@ func (g *Guard) find(p proof) (auth.Holder, error) {
 	switch {
 	case !ok || h.Hash != nil && !p.token.Hash.Equal(h.Hash):
 		return auth.Holder{}, errUnknown
-	case !h.ExpiresAt.IsZero() && h.Expired(g.cfg.Now()): // most calls need not read the clock
+	case !h.ExpiresAt.IsZero() && h.Expired(g.now()): // most calls need not read the clock
 		return h, fmt.Errorf("%s expired at %s: ask an admin for a new token, and write it into the file of SPEX_TOKEN_FILE", describe(h), h.ExpiresAt.UTC().Format(time.RFC3339))
 	}
 	return h, nil
@@ -242,4 +244,12 @@ func unauthenticated(err error) error {
 		return nil
 	}
 	return fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "%v", err)
+}
+
+// now returns the time by which tokens expire.
+func (g *Guard) now() time.Time {
+	if g.cfg.Clock == nil {
+		return time.Now()
+	}
+	return g.cfg.Clock.Now()
 }

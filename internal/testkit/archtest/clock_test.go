@@ -19,7 +19,7 @@ var machineClock = map[string]string{
 	"cluster/node_rooms.go newClock":                  "makes the cluster's clock of it",
 	"cluster/peer_handler.go PeerStatus":              "tells it to peers, which compare it",
 	"cluster/peer_status.go localStatus":              "tells it to peers, which compare it",
-	"auth/guard/guard.go New":                         "a default: a server passes the cluster's clock",
+	"auth/guard/guard.go now":                         "a default: a server passes the cluster's clock",
 	"server/clock.go clusterTime":                     "a default until the node is open",
 	"transport/rpc/api_access.go clusterTime":         "a default for a backend without a clock",
 	"webhook/config.go now":                           "a default: a server passes the cluster's clock",
