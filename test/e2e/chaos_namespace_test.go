@@ -110,7 +110,7 @@ func prepareNetwork(t *testing.T, build ...func() (string, error)) outside {
 }
 
 // run runs a test again in a process with its own network, and waits for it. Each line of its
-// output gets the prefix.
+// output becomes output of t, with the prefix.
 func (o outside) run(t *testing.T, test, prefix string, flags ...string) {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe", append(append(passedFlags(), "-test.run="+exactly(test), "-test.v"), flags...)...)
@@ -122,8 +122,9 @@ func (o outside) run(t *testing.T, test, prefix string, flags ...string) {
 	go func() {
 		defer close(printed)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			// Indented, so that tools do not take these lines for results of this process.
-			fmt.Println("    | " + prefix + lines.Text())
+			// Not to the standard output, where go test gives a line to whichever parallel test spoke last.
+			// The bar keeps tools from taking these lines for results of this process.
+			fmt.Fprintln(t.Output(), "| "+prefix+lines.Text())
 		}
 	}()
 	// Pdeathsig is sent when the thread that started the process ends, so keep this thread.
