@@ -25,7 +25,13 @@ func (r *round) askForShards(more int) {
 	r.shards += more
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
-	if _, err := r.a.admin.SetShards(ctx, uint32(r.shards), false); err != nil {
+	// A node first asks all others, and waits two seconds for one that is silent. The attempts of r.a.admin end sooner.
+	patient, err := client.Dial(ctx, r.a.identifiedAs(r.a.secrets.Admin, client.Options{Addresses: r.a.addresses(), AttemptTimeout: 5 * time.Second}))
+	if err != nil {
+		r.a.t.Fatal(err)
+	}
+	defer patient.Close()
+	if _, err := patient.SetShards(ctx, uint32(r.shards), false); err != nil {
 		r.a.t.Fatalf("ask for %d shards: %v", r.shards, err)
 	}
 	r.note("asked for %d shards", r.shards)
