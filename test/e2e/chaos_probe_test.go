@@ -46,9 +46,13 @@ type probes struct {
 	nodes int
 	// start begins an instance, and a probe for it unless its shard is among those given. It returns that shard.
 	start func(covered map[uint32]bool) uint32
+	// added, if it is set, is called with each new probe.
+	added func(*probe)
 	t     *testing.T
-	stop  context.CancelFunc
-	work  sync.WaitGroup
+	// ctx ends by stop.
+	ctx  context.Context
+	stop context.CancelFunc
+	work sync.WaitGroup
 }
 
 func startProbes(a *arena, spec string, shards int) *probes {
@@ -60,7 +64,7 @@ func startProbes(a *arena, spec string, shards int) *probes {
 func (s *servers) startProbes(spec string, shards int) *probes {
 	s.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	p := &probes{nodes: len(s.nodes), t: s.t, stop: stop}
+	p := &probes{nodes: len(s.nodes), t: s.t, ctx: ctx, stop: stop}
 	s.t.Cleanup(p.end)
 	admin, begun := s.connect(s.nodes...), 0
 	p.start = func(covered map[uint32]bool) uint32 {
@@ -76,6 +80,9 @@ func (s *servers) startProbes(spec string, shards int) *probes {
 			one := &probe{shard: resp.GetShard(), id: id, c: s.connect(s.nodes...)}
 			p.list = append(p.list, one)
 			p.work.Go(func() { one.run(ctx) })
+			if p.added != nil {
+				p.added(one)
+			}
 		}
 		return resp.GetShard()
 	}

@@ -33,6 +33,7 @@ func TestChaosScale(t *testing.T) {
 	r.probe = startProbes(r.a, "probe", 5)
 	r.load = startChaosLoad(r.a, seed)
 	r.timers = startTimers(r.a)
+	r.ready = watchReadiness(r.a, r.probe)
 	r.noteLeaders()
 
 	grown := time.Now()

@@ -135,6 +135,7 @@ func startSplitting(t *testing.T, action string, stages []string) *splitting {
 	r.probe = startProbes(r.a, "probe", 1)
 	r.load = startChaosLoad(r.a, r.seed)
 	r.timers = startTimers(r.a)
+	r.ready = watchReadiness(r.a, r.probe)
 	r.timers.add(t, 20)
 	r.timers.keepAdding()
 	return s

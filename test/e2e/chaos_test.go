@@ -81,7 +81,9 @@ type round struct {
 	load  *chaosLoad
 	// timers are instances whose deadlines pass during the faults.
 	timers *timers
-	begin  time.Time
+	// ready knows when the shards could report them.
+	ready *readiness
+	begin time.Time
 	// shards is the number of shards that the cluster has or was asked for, and copies the number of replicas of each.
 	shards, copies int
 	// walkers teach a model that is sealed during the round; nil if no fault seals a model.
@@ -145,6 +147,7 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	r.probe = startProbes(r.a, "probe", shards)
 	r.load = startChaosLoad(r.a, seed)
 	r.timers = startTimers(r.a)
+	r.ready = watchReadiness(r.a, r.probe)
 	r.noteLeaders()
 	for _, s := range list {
 		r.strike(s)
@@ -297,7 +300,7 @@ func (r *round) check() *drill.Verdict {
 		r.walkers.check(t)
 	}
 	r.timers.check(t)
-	r.timers.checkLate(t, r.probe)
+	r.timers.checkLate(t, r.probe, r.ready)
 	r.checkCounts(ctx)
 	r.checkOneCluster()
 	r.a.checkAlive()

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -47,8 +46,8 @@ type timedReport struct {
 }
 
 const (
-	// lateness is how late a report may be while its shard accepts writes: the promised two seconds,
-	// and half as much again.
+	// lateness is how late a report may be while its shard is ready (see readiness): the promised two
+	// seconds, and half as much again.
 	lateness = 3 * time.Second
 	// unwritable is the longest pause between two acknowledged writes of a probe after which the shard
 	// still counts as writable.
@@ -88,36 +87,34 @@ func TestWritten(t *testing.T) {
 	}
 }
 
-// checkLate checks that each report arrived within lateness after its shard had become writable,
+// checkLate checks that each report arrived within lateness after its shard had become ready for it,
 // even if leaders changed before (I5).
-func (w *timers) checkLate(t *testing.T, p *probes) {
+func (w *timers) checkLate(t *testing.T, p *probes, r *readiness) {
 	t.Helper()
-	acked := map[uint32][]time.Time{}
+	probed := map[uint32]bool{}
 	for _, one := range p.list {
 		one.mu.Lock()
 		for _, a := range one.acked {
-			acked[a.shard] = append(acked[a.shard], a.done)
+			probed[a.shard] = true
 		}
 		one.mu.Unlock()
 	}
-	for _, times := range acked { // after a split, a shard may have had several probes
-		slices.SortFunc(times, time.Time.Compare)
-	}
+	ready := r.result(t)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	worst, longest := time.Duration(0), time.Duration(0)
 	for _, c := range w.received {
-		if len(acked[c.shard]) == 0 {
+		if !probed[c.shard] {
 			t.Errorf("%s: no probe wrote to shard %d", c.key, c.shard)
 		}
-		late := written(acked[c.shard], c.due, c.done)
+		late := written(ready[c.shard], c.due, c.done)
 		longest = max(longest, c.done.Sub(c.due))
 		if worst = max(worst, late); late > lateness {
-			t.Errorf("%s was due at %s and came %s later; shard %d was writable for %s of that without a break",
+			t.Errorf("%s was due at %s and came %s later; shard %d was writable and reached the catalog for %s of that without a break",
 				c.key, c.due.Format(time.StampMilli), c.done.Sub(c.due), c.shard, late)
 		}
 	}
-	t.Logf("%d timeouts and prunes: at most %s late, and at most %s of that with a writable shard", len(w.received),
+	t.Logf("%d timeouts and prunes: at most %s late, and at most %s of that with a ready shard", len(w.received),
 		longest.Round(time.Millisecond), worst.Round(time.Millisecond))
 }
 
