@@ -203,7 +203,7 @@ func TestSimulationSeesBreaks(t *testing.T) {
 	} {
 		t.Run(string(c.breaks), func(t *testing.T) {
 			if c.breaks == readsUnconfirmed || c.breaks == clockTrusted {
-				long.Only(t) // few schedules show these
+				long.OnlyOnce(t) // few schedules show these
 			}
 			others := map[string]int{}
 			for seed := uint64(1); seed <= 300; seed++ {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -22,6 +23,7 @@ import (
 // TestMain checks that no goroutine is left behind. It ignores the two that Raft itself
 // leaves behind in TestRaft696TransferCutOffByTheEndOfTheTerm.
 func TestMain(m *testing.M) {
+	long.DiskInMemory()
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
 		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"))

@@ -89,7 +89,7 @@ func goCommand(dir string, args ...string) *exec.Cmd {
 	// With other flags for the compiler than this test had, all dependencies would be compiled again.
 	flags := "GOFLAGS=-mod=mod"
 	for flag := range strings.FieldsSeq(os.Getenv("GOFLAGS")) {
-		if strings.HasPrefix(flag, "-gcflags=") || strings.HasPrefix(flag, "-tags=") {
+		if strings.HasPrefix(flag, "-gcflags=") || strings.HasPrefix(flag, "-tags=") || flag == "-trimpath" {
 			flags += " " + flag
 		}
 	}
@@ -99,7 +99,7 @@ func goCommand(dir string, args ...string) *exec.Cmd {
 
 // go test repeats the cached result of a run until a specification or a model changes.
 func TestResultsOfTheCache(t *testing.T) {
-	long.Only(t) // links three programs
+	long.OnlyOnce(t) // links three programs
 	dir, put := newModule(t, module)
 	goTest := func() (out string, ok bool) {
 		t.Helper()

@@ -80,7 +80,7 @@ func TestOneInstance(t *testing.T) {
 
 // This test covers the flags of go test, and the ways in which a run ends, with real tests.
 func TestFlags(t *testing.T) {
-	long.Only(t) // links a program
+	long.OnlyOnce(t) // links a program
 	dir, _ := newModule(t, shop)
 	if out, err := goCommand(dir, "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", "shop.test", ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

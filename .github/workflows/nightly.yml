@@ -1,4 +1,4 @@
-# Fuzzes each target for long, guided by coverage.
+# Runs what is too slow for each change: fuzzing guided by coverage, and the whole rolling upgrade from each release.
 name: Nightly
 on:
   schedule:
@@ -25,3 +25,17 @@ jobs:
         with:
           name: fuzz-findings
           path: "**/testdata/fuzz/"
+  upgrade:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # released commits are built from the history
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          cache: upgrade
+      - run: .ci/compatible upgrade
+        env:
+          SPEX_TEST_LONG: "1"

@@ -78,7 +78,7 @@ func TestAsyncDirOutlivesOutages(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.outage > fsm.DedupeWindow && !tt.other {
-				long.Only(t) // the retries of a day take seconds
+				long.OnlyOnce(t) // the retries of a day take seconds
 			}
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {

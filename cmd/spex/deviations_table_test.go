@@ -348,11 +348,15 @@ func TestEveryDeviationOnEverySurfaceThroughEveryEvent(t *testing.T) {
 	for name, happen := range events {
 		t.Run(name, func(t *testing.T) {
 			nodes := 1
-			if name != "nothing" {
+			switch name {
+			case "nothing":
+			case "failover":
 				long.Only(t)
-			}
-			if name == "failover" {
 				nodes = 3
+			case "split":
+				long.Only(t)
+			default:
+				long.OnlyOnce(t)
 			}
 			d := openDepot(t, nodes)
 			begin(t, d.cl, "-1")
@@ -378,7 +382,7 @@ func TestEveryDeviationOnEverySurfaceThroughEveryEvent(t *testing.T) {
 		})
 	}
 	t.Run("the specification is deleted and applied again", func(t *testing.T) {
-		long.Only(t)
+		long.OnlyOnce(t)
 		d := openDepot(t, 1)
 		begin(t, d.cl, "-1")
 		begin(t, d.cl, "-2")

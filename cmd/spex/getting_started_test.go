@@ -25,22 +25,22 @@ func TestGettingStarted(t *testing.T) {
 }
 
 func TestSpecificationsPage(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	followPage(t, "docs/specifications.md", 7)
 }
 
 func TestModelsPage(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	followPage(t, "docs/models.md", 8)
 }
 
 func TestEventLogsPage(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	followPage(t, "docs/logs.md", 4)
 }
 
 func TestREADME(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	followPage(t, "README.md", 3)
 }
 

@@ -169,7 +169,7 @@ func (d *damaged) open(t *testing.T, name string, spoil func([]byte) []byte) (ou
 // its directory. Entries may be missing only at the end of Pebble's log; TestDamagedLog
 // checks how far that end reaches.
 func TestDamagedFiles(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	d := newDamaged(t)
 	rnd := rand.New(rand.NewPCG(*damageSeed, 0))
 	manners := []struct {
@@ -227,7 +227,7 @@ const (
 // TestDamagedLog damages Pebble's log, of more than a megabyte, at seeded places. All
 // damage before the end of the log is found.
 func TestDamagedLog(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	dir := t.TempDir()
 	d := &damaged{image: filepath.Join(t.TempDir(), "image"), want: map[uint32]contents{}}
 	s := mustOpen(t, dir, opts(t))

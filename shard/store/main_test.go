@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // killRounds is how often the kill test kills its child; a flag sets more.
@@ -23,6 +25,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(brokenEnv) != "" {
 		os.Exit(m.Run())
 	}
+	long.DiskInMemory()
 	// Pebble leaves the goroutine that watches its disk behind when it cannot be
 	// opened, or after Fatalf. In the product the process ends then.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cockroachdb/pebble/v2/vfs.(*diskHealthCheckingFS).startTickerLocked.func1"))

@@ -184,7 +184,7 @@ func (w *world) run(crashes int) []crashed {
 // The power fails at random operations of the file system, again and again. No healthy
 // group is ever below its mark.
 func TestNoCrashLeavesALogBelowItsMark(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	crashes, marked := 0, 0
 	for run := range uint64(*markRuns) {
 		rnd := rand.New(rand.NewPCG(*markSeed+run, 3))

@@ -125,7 +125,7 @@ func TestOthersDirectoryIsRefused(t *testing.T) {
 // A missing part is detected, and so is a part that belongs to another group or
 // replica.
 func TestLostPartsAreRefused(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	move := func(dir string, from, to string) error {
 		return os.Rename(filepath.Join(dir, from), filepath.Join(dir, to))
 	}
@@ -206,7 +206,7 @@ func TestStableStoreWithoutItsLogIsRefused(t *testing.T) {
 }
 
 func TestStateThatDoesNotFitIsRefused(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	rows := []struct {
 		name  string
 		spoil func(t *testing.T, g *Group)

@@ -104,7 +104,7 @@ func TestSnapshotTravelsWithoutItsFrame(t *testing.T) {
 
 // Every single flipped bit in either file of the newest snapshot is detected.
 func TestEveryFlippedBitOfASnapshotIsSeen(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	s := mustOpen(t, t.TempDir(), opts(t))
 	g := mustGroup(t, s, 7)
 	setTerm(t, g, 2)

@@ -63,7 +63,7 @@ func TestTableOfSizes(t *testing.T) {
 
 // The whole table, of a tiny server.
 func TestSizesAreMeasured(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	runtime.LockOSThread() // see main
 	defer runtime.UnlockOSThread()
 	o := options{orders: "2000", load: inFlight, turns: 1, rows: strings.Join(sizeRowNames(), ","), dir: t.TempDir(), besideFlags: "--shards 2"}

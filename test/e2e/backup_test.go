@@ -56,6 +56,7 @@ func (r *reporter) run(ctx context.Context, cl *client.Client, began, stop <-cha
 // TestRestoreAfterTheLossOfAllData backs up three nodes under load, kills all, deletes their data, and restores the backup into
 // five nodes with twice as many shards.
 func TestRestoreAfterTheLossOfAllData(t *testing.T) {
+	t.Parallel()
 	ctx := context.Background()
 	const timeout = 20 * time.Second
 	s := startServers(t, 3, "--shards", "4")

@@ -21,9 +21,13 @@ import (
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
+// testTags are the tags of all builds that are only for tests. Neither tag acts without its environment variable, and each
+// other set of tags would compile most of Spex once more.
+const testTags = "failpoints,spexbroken"
+
 // brokenBinary builds a spex that can break its promises. It builds only once, at the first call.
 var brokenBinary = sync.OnceValues(func() (string, error) {
-	return launch.Program(context.Background(), "", filepath.Join(filepath.Dir(binary), "spex-broken"), "spexbroken")
+	return launch.Program(context.Background(), "", filepath.Join(filepath.Dir(binary), "spex-broken"), testTags)
 })
 
 // breakCase is a broken promise, the faults under which it shows, and the checks that must find it.

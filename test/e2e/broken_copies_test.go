@@ -17,7 +17,7 @@ import (
 // first seed that does.
 func TestOutagesSeeBrokenBuilds(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "inproc.test")
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", "spexbroken", "-o", program, "../inproc").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", testTags, "-o", program, "../inproc").CombinedOutput(); err != nil {
 		t.Fatalf("build the tests that can be broken: %v\n%s", err, out)
 	}
 	for what, finding := range outageBreaks {

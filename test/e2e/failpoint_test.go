@@ -89,7 +89,7 @@ var windows = []window{
 
 // failpointBinary builds a spex with failpoints. It builds only once, at the first call.
 var failpointBinary = sync.OnceValues(func() (string, error) {
-	return launch.Program(context.Background(), os.Getenv("SPEX_E2E_FAILPOINTS"), filepath.Join(filepath.Dir(binary), "spex-failpoints"), "failpoints")
+	return launch.Program(context.Background(), os.Getenv("SPEX_E2E_FAILPOINTS"), filepath.Join(filepath.Dir(binary), "spex-failpoints"), testTags)
 })
 
 // TestFailpoint kills a node in each window, starts it again without failpoints, and checks the

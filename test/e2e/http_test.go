@@ -20,6 +20,7 @@ import (
 // TestPythonExample runs the programs of the documentation with the installed python3 against `spex
 // dev`.
 func TestPythonExample(t *testing.T) {
+	t.Parallel()
 	const addr = "http://"
 	ports := freePorts(t, 1)
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)

@@ -44,6 +44,7 @@ type moving struct {
 // decommissioning, while clients write. The next leader finishes what was begun, and no
 // acknowledged step is lost (H7, H12).
 func TestFailpointMoving(t *testing.T) {
+	t.Parallel()
 	for _, w := range moveWindows {
 		t.Run(w.name, func(t *testing.T) {
 			if !w.short {

@@ -59,6 +59,7 @@ func (d *database) wantHistories(want string) {
 }
 
 func TestPostgresBadRowsAreNotDeleted(t *testing.T) {
+	t.Parallel()
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{
 		"typo.yaml": "{spec: order, id: e.after.ref, state: e.after.status.name}",
@@ -97,6 +98,7 @@ func TestPostgresBadRowsAreNotDeleted(t *testing.T) {
 }
 
 func TestPostgresAfterARestoreOfSpex(t *testing.T) {
+	t.Parallel()
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{"orders.yaml": `{spec: order, id: e.after.id, state: e.after.status, data: {amount: e.after.amount}},
   {spec: order, id: e.after.id, action: '"reprice"', data: {amount: e.after.amount},
@@ -130,6 +132,7 @@ func TestPostgresAfterARestoreOfSpex(t *testing.T) {
 
 // An ingest that was away during the restore closes the gap too, and only once.
 func TestPostgresStartsAfterARestoreOfSpex(t *testing.T) {
+	t.Parallel()
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{"orders.yaml": `{spec: order, id: e.after.id, state: e.after.status}`})
 	ingest := d.shell("spex ingest orders.yaml")

@@ -111,7 +111,14 @@ func TestPostgresShop(t *testing.T) {
 	// The seeds mostly wait, so all run at once, however few processors there are.
 	var seeds sync.WaitGroup
 	for seed := range 5 {
-		seeds.Go(func() { t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) { checkShop(t, seed+1) }) })
+		seeds.Go(func() {
+			t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
+				if seed >= 3 {
+					skipIfShort(t)
+				}
+				checkShop(t, seed+1)
+			})
+		})
 	}
 	seeds.Wait()
 }

@@ -143,9 +143,13 @@ func (d *database) histories() (states map[string][]string, flagged map[string]b
 }
 
 // TestPostgresPage follows docs/postgres.md. A node and a database of the test stand for those of its first block.
-func TestPostgresPage(t *testing.T) { followPostgresPage(t, "docs/postgres.md", ".", 20) }
+func TestPostgresPage(t *testing.T) {
+	t.Parallel()
+	followPostgresPage(t, "docs/postgres.md", ".", 20)
+}
 
 func TestSeveralTablesPage(t *testing.T) {
+	t.Parallel()
 	followPostgresPage(t, "docs/examples/tables/README.md", "docs/examples/tables", 10)
 }
 
@@ -203,6 +207,7 @@ func followPostgresPage(t *testing.T, name, dir string, commands int) {
 }
 
 func TestPostgresGapAndTruncate(t *testing.T) {
+	t.Parallel()
 	d := startDatabase(t)
 	d.setUpQueue(0)
 	d.sql("insert into job (state) values ('created'), ('active'), ('active')")

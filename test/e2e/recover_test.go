@@ -18,6 +18,7 @@ import (
 // TestRecoverFromOneDisk: two of three disks are lost. `spex recover` makes the third node the only
 // voter, and it serves alone. It has every acknowledged step, because all replicas were up to date.
 func TestRecoverFromOneDisk(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3, "--shards", "4")
 	cl := s.dial()
 	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "order", InitialState: "left",

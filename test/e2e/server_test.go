@@ -184,6 +184,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoTellsItsStory: by itself, the demo shows a rule, a deadline, and a bug that comes back. Then the example of the help runs on it.
 func TestDemoTellsItsStory(t *testing.T) {
+	t.Parallel()
 	addr, told := freePorts(t, 1)[0], make(chan string, 1)
 	story := []string{`breaks rule "refunds-covered"`, "paid --[pay]-> paid  fixed", "paid --[pay]-> paid  back"}
 	overdue := false
@@ -229,6 +230,7 @@ func TestDemoTellsItsStory(t *testing.T) {
 
 // TestDemoNotifiesOfABugThatIsBack: the demo repeats its bugs, so one that a user marks as fixed comes back: the unpaid shipment.
 func TestDemoNotifiesOfABugThatIsBack(t *testing.T) {
+	t.Parallel()
 	back := make(chan string, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var event struct{ Data format.Message }

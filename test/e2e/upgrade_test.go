@@ -25,18 +25,20 @@ const releasedBinaries = "SPEX_E2E_RELEASED"
 // Nodes of both releases work together in between, in every share, and clients of both reach both. As the
 // servers hold the upgrade, a node can go back to the earlier release until somebody finishes it.
 // The replicas agree in every mixture, and steps keep their verdicts. Then the cluster splits its shards,
-// under a drill of the earlier release.
+// under a drill of the earlier release. With -short, only the last release has the drills during restarts.
 func TestRollingUpgrade(t *testing.T) {
 	released := filepath.SplitList(os.Getenv(releasedBinaries))
 	if len(released) == 0 {
 		t.Skipf("NOT RUN: %s names no program of a released version", releasedBinaries)
 	}
-	for _, old := range released {
-		t.Run(filepath.Base(old), func(t *testing.T) { upgradeFrom(t, old) })
+	for i, old := range released {
+		drills := !testing.Short() || i == len(released)-1
+		t.Run(filepath.Base(old), func(t *testing.T) { upgradeFrom(t, old, drills) })
 	}
 }
 
-func upgradeFrom(t *testing.T, old string) {
+// upgradeFrom upgrades a cluster of an earlier release. Without drills, only the permits are written during a restart.
+func upgradeFrom(t *testing.T, old string, drills bool) {
 	t.Setenv("SPEX_HOLD_UPGRADES", "true")
 	s := newServers(t, 3, "--shards", "4")
 	for _, nd := range s.nodes {
@@ -51,8 +53,26 @@ func upgradeFrom(t *testing.T, old string) {
 		Level uint32 `json:"feature_level"`
 	}](t, s.spex("cluster", "status", "-o", "json")).Level == fsm.FeatureLevel
 	permits := startPermits(s)
+	replace := func(nd *node, program string) {
+		t.Helper()
+		if code := s.terminate(nd, 30*time.Second); code != 0 {
+			t.Errorf("node %s ended with status %d", nd.name, code)
+		}
+		nd.binary = program
+		s.start(nd)
+		s.awaitReady(nd, time.Minute)
+	}
 	restart := func(nd *node, program string) {
 		t.Helper()
+		if !drills {
+			stop := permits.load()
+			defer stop()
+			replace(nd, program)
+			stop()
+			permits.round() // in the new mixture
+			s.awaitAgreement(time.Minute)
+			return
+		}
 		const duration = 6 * time.Second
 		over := time.After(duration)
 		history := filepath.Join(s.dir, "history.json")
@@ -60,12 +80,7 @@ func upgradeFrom(t *testing.T, old string) {
 		stop := permits.load()
 		defer stop()
 		wait(time.Second) // the restart must fall into the drill
-		if code := s.terminate(nd, 30*time.Second); code != 0 {
-			t.Errorf("node %s ended with status %d", nd.name, code)
-		}
-		nd.binary = program
-		s.start(nd)
-		s.awaitReady(nd, time.Minute)
+		replace(nd, program)
 		<-over
 		stop() // the drill ends by comparing the replicas, which under load may never be at one index
 		r := running.wait()

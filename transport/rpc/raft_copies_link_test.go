@@ -125,7 +125,7 @@ func besideCopies(t *testing.T, copies int, perSecond int64) (p50, p99 time.Dura
 
 // With the default rate, copies hardly delay entries on a link of 1 Gbit/s.
 func TestCopyRateLeavesRoom(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	p50, p99 := besideCopies(t, 0, 0)
 	t.Logf("no copies: p50 %v, p99 %v", p50, p99)
 	freeP50, freeP99 := besideCopies(t, 4, 0)

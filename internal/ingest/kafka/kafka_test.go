@@ -168,7 +168,7 @@ func TestPoisonAndTombstones(t *testing.T) {
 }
 
 func TestBatchThatDecompressesTooFar(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	b := newBroker(t, 1, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "100000000"}))
 	producer := b.client(kgo.ProducerBatchMaxBytes(90<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 	must(t, producer.ProduceSync(t.Context(), &kgo.Record{Value: bytes.Repeat([]byte{' '}, maxBatchBytes+1)}).FirstErr())

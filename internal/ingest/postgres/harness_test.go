@@ -20,6 +20,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/pgtest"
 )
 
@@ -27,6 +28,7 @@ import (
 var shared *pgtest.Server
 
 func TestMain(m *testing.M) {
+	long.DiskInMemory()
 	var err error
 	if shared, err = pgtest.New("max_replication_slots=20"); err != nil && !errors.Is(err, pgtest.ErrNotInstalled) {
 		fmt.Fprintln(os.Stderr, err)

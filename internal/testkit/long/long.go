@@ -9,6 +9,7 @@ import (
 	"flag"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -28,6 +29,17 @@ func Only(t testing.TB) {
 	if !enabled() && !raceDetector {
 		t.Skip("runs with SPEX_TEST_LONG=1")
 	}
+}
+
+// OnlyOnce is Only for a test that the race detector need not repeat: its work is in other processes, or other tests start the
+// same goroutines.
+func OnlyOnce(t testing.TB) {
+	t.Helper()
+	if raceDetector && !enabled() {
+		test, _, _ := strings.Cut(t.Name(), "/")
+		t.Skipf("NOT TESTED: races; in its package, run SPEX_TEST_LONG=1 go test -race -run '^%s$'", test)
+	}
+	Only(t)
 }
 
 // Data returns the directory that SPEX_DATA names, and skips the test if it is not set.
