@@ -62,18 +62,9 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 		s.start(nd)
 		s.awaitReady(nd, time.Minute)
 	}
-	restart := func(nd *node, program string) {
+	// underDrill replaces the program of a node during a drill, and returns how many of its writes were acknowledged.
+	underDrill := func(nd *node, program string, duration time.Duration) int {
 		t.Helper()
-		if !drills {
-			stop := permits.load()
-			defer stop()
-			replace(nd, program)
-			stop()
-			permits.round() // in the new mixture
-			s.awaitAgreement(time.Minute)
-			return
-		}
-		const duration = 6 * time.Second
 		over := time.After(duration)
 		history := filepath.Join(s.dir, "history.json")
 		running := s.startSpex("drill", "--duration", duration.String(), "--groups", "2", "--history", history, "-o", "json")
@@ -87,13 +78,40 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 		if r.code != 0 {
 			t.Fatalf("a drill during the restart of %s: exit status %d\n%s%s", nd.name, r.code, r.stdout, r.stderr)
 		}
-		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 {
+		report := decode[drillReport](t, r.stdout)
+		if !report.OK {
 			t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
 		}
 		if failed := unanswered(t, history, nd.client); len(failed) > 0 {
 			t.Errorf("calls got no response during the restart of %s: %q", nd.name, failed)
 		}
 		s.awaitAgreement(time.Minute)
+		return report.Counts.Acknowledged
+	}
+	restart := func(nd *node, program string) {
+		t.Helper()
+		if !drills {
+			stop := permits.load()
+			defer stop()
+			replace(nd, program)
+			stop()
+			permits.round() // in the new mixture
+			s.awaitAgreement(time.Minute)
+			return
+		}
+		// On a busy machine a drill may prove too little. Then the node goes back, and restarts during a longer one.
+		before := nd.binary
+		for duration := 6 * time.Second; ; duration *= 2 {
+			acknowledged := underDrill(nd, program, duration)
+			if acknowledged >= 100 {
+				return
+			}
+			if duration > 20*time.Second {
+				t.Fatalf("a drill of %s during the restart of %s has only %d acknowledged writes", duration, nd.name, acknowledged)
+			}
+			t.Logf("a drill of %s has only %d acknowledged writes, so %s restarts again", duration, acknowledged, nd.name)
+			replace(nd, before)
+		}
 	}
 	for stage := 0; ; stage++ {
 		// A program of the old release works with every mixture of nodes.
