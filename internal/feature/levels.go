@@ -126,6 +126,8 @@ const (
 	MemosApart = 10
 	// ResetTime: a shard knows the time of the newest request that it has forgotten, and a restore can set the time of the logs back.
 	ResetTime = 10
+	// Order: a late step takes its place, and the steps after it are judged again.
+	Order = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -1465,7 +1465,13 @@ type StepResponse struct {
 	Effect v1.Effect   `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
 	Kind   v1.StepKind `protobuf:"varint,601,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
 	// Unset if there is nothing to say.
-	Reading       *v1.ReadingResult `protobuf:"bytes,602,opt,name=reading,proto3" json:"reading,omitempty"`
+	Reading *v1.ReadingResult `protobuf:"bytes,602,opt,name=reading,proto3" json:"reading,omitempty"`
+	// The step arrived after one that happened later. Its states are those at its place, so state need not be that of the instance.
+	Late bool `protobuf:"varint,700,opt,name=late,proto3" json:"late,omitempty"`
+	// The step is forbidden, and a late step may still withdraw that.
+	Revisable bool `protobuf:"varint,701,opt,name=revisable,proto3" json:"revisable,omitempty"`
+	// The steps of the instance of which this step has withdrawn a finding. A duplicate has none.
+	WithdrawnSeqs []uint64 `protobuf:"varint,702,rep,packed,name=withdrawn_seqs,json=withdrawnSeqs,proto3" json:"withdrawn_seqs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1713,6 +1719,27 @@ func (x *StepResponse) GetKind() v1.StepKind {
 func (x *StepResponse) GetReading() *v1.ReadingResult {
 	if x != nil {
 		return x.Reading
+	}
+	return nil
+}
+
+func (x *StepResponse) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *StepResponse) GetRevisable() bool {
+	if x != nil {
+		return x.Revisable
+	}
+	return false
+}
+
+func (x *StepResponse) GetWithdrawnSeqs() []uint64 {
+	if x != nil {
+		return x.WithdrawnSeqs
 	}
 	return nil
 }
@@ -2468,7 +2495,10 @@ type Instance struct {
 	// The identifiers of related instances: the newest 100, the oldest first. Lists of instances leave them out.
 	Links []string `protobuf:"bytes,620,rep,name=links,proto3" json:"links,omitempty"`
 	// The instance has had more links than these.
-	MoreLinks     bool `protobuf:"varint,621,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
+	MoreLinks bool `protobuf:"varint,621,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
+	// The instance is not checked: it deviates by the event times, but only by steps within the clock tolerance that arrived in a
+	// correct order.
+	OrderUnknown  bool `protobuf:"varint,700,opt,name=order_unknown,json=orderUnknown,proto3" json:"order_unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2720,6 +2750,13 @@ func (x *Instance) GetMoreLinks() bool {
 	return false
 }
 
+func (x *Instance) GetOrderUnknown() bool {
+	if x != nil {
+		return x.OrderUnknown
+	}
+	return false
+}
+
 // Expectation is a deadline of a rule whose step has not come.
 type Expectation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2826,8 +2863,16 @@ type Step struct {
 	TimedOut bool              `protobuf:"varint,233,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	Data     map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// What rules found at this step, and the deadlines that it opened and that passed.
-	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
-	Kind          v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	Findings []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
+	Kind     v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	// The place of the step in the order in which the steps happened, from 1 on. seq is the order in which they arrived.
+	Place uint64 `protobuf:"varint,700,opt,name=place,proto3" json:"place,omitempty"`
+	// The step arrived after one that happened later.
+	Late bool `protobuf:"varint,701,opt,name=late,proto3" json:"late,omitempty"`
+	// Unset unless the step was judged again, with another result.
+	Revision *v1.Revision `protobuf:"bytes,702,opt,name=revision,proto3" json:"revision,omitempty"`
+	// A program and a source have both told of this step.
+	ToldTwice     bool `protobuf:"varint,703,opt,name=told_twice,json=toldTwice,proto3" json:"told_twice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2979,6 +3024,34 @@ func (x *Step) GetKind() v1.StepKind {
 		return x.Kind
 	}
 	return v1.StepKind(0)
+}
+
+func (x *Step) GetPlace() uint64 {
+	if x != nil {
+		return x.Place
+	}
+	return 0
+}
+
+func (x *Step) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
+func (x *Step) GetRevision() *v1.Revision {
+	if x != nil {
+		return x.Revision
+	}
+	return nil
+}
+
+func (x *Step) GetToldTwice() bool {
+	if x != nil {
+		return x.ToldTwice
+	}
+	return false
 }
 
 type GetInstanceResponse struct {
@@ -6532,9 +6605,11 @@ type DeviationInfo struct {
 	// The on_error of the newest version does not accept it, whatever its state.
 	Rejected bool `protobuf:"varint,912,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// For "rule_broken": rows that existed before Spex saw them break the rule, and no step that it has checked.
-	ExistingRows  bool `protobuf:"varint,920,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExistingRows bool `protobuf:"varint,920,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
+	// Between nodes only: the consequences that a shard has withdrawn, and that another shard has counted.
+	WithdrawnConsequences uint64 `protobuf:"varint,1000,opt,name=withdrawn_consequences,json=withdrawnConsequences,proto3" json:"withdrawn_consequences,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *DeviationInfo) Reset() {
@@ -6831,6 +6906,13 @@ func (x *DeviationInfo) GetExistingRows() bool {
 		return x.ExistingRows
 	}
 	return false
+}
+
+func (x *DeviationInfo) GetWithdrawnConsequences() uint64 {
+	if x != nil {
+		return x.WithdrawnConsequences
+	}
+	return 0
 }
 
 // Rejection is the record of a review that found a deviation wrong.
@@ -10892,7 +10974,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"event_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x127\n" +
 	"\tlost_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostTime\x121\n" +
 	"\x06reason\x18\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12 \n" +
-	"\vexplanation\x18\b \x01(\tR\vexplanation\"\xb6\t\n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation\"\x92\n" +
+	"\n" +
 	"\fStepResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -10927,7 +11010,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bfindings\x18\xf6\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12.\n" +
 	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\x12,\n" +
 	"\x04kind\x18\xd9\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x127\n" +
-	"\areading\x18\xda\x04 \x01(\v2\x1c.spex.types.v1.ReadingResultR\areading\x1a7\n" +
+	"\areading\x18\xda\x04 \x01(\v2\x1c.spex.types.v1.ReadingResultR\areading\x12\x13\n" +
+	"\x04late\x18\xbc\x05 \x01(\bR\x04late\x12\x1d\n" +
+	"\trevisable\x18\xbd\x05 \x01(\bR\trevisable\x12&\n" +
+	"\x0ewithdrawn_seqs\x18\xbe\x05 \x03(\x04R\rwithdrawnSeqs\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -10973,7 +11059,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd2\t\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xf8\t\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -11010,7 +11096,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0eposition_times\x18\xda\x04 \x03(\v2\x1a.google.protobuf.TimestampR\rpositionTimes\x12\x15\n" +
 	"\x05links\x18\xec\x04 \x03(\tR\x05links\x12\x1e\n" +
 	"\n" +
-	"more_links\x18\xed\x04 \x01(\bR\tmoreLinks\x1a7\n" +
+	"more_links\x18\xed\x04 \x01(\bR\tmoreLinks\x12$\n" +
+	"\rorder_unknown\x18\xbc\x05 \x01(\bR\forderUnknown\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
@@ -11019,7 +11106,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xf4\x05\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xf6\x06\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -11039,7 +11126,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\ttimed_out\x18\xe9\x01 \x01(\bR\btimedOut\x12,\n" +
 	"\x04data\x18\xf4\x03 \x03(\v2\x17.spex.v1.Step.DataEntryR\x04data\x123\n" +
 	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12,\n" +
-	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x1a7\n" +
+	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x12\x15\n" +
+	"\x05place\x18\xbc\x05 \x01(\x04R\x05place\x12\x13\n" +
+	"\x04late\x18\xbd\x05 \x01(\bR\x04late\x124\n" +
+	"\brevision\x18\xbe\x05 \x01(\v2\x17.spex.types.v1.RevisionR\brevision\x12\x1e\n" +
+	"\n" +
+	"told_twice\x18\xbf\x05 \x01(\bR\ttoldTwice\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
@@ -11356,7 +11448,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\x87\f\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xbf\f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -11400,7 +11492,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"lossReason\x12\x1d\n" +
 	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\x12\x1b\n" +
 	"\brejected\x18\x90\a \x01(\bR\brejected\x12$\n" +
-	"\rexisting_rows\x18\x98\a \x01(\bR\fexistingRows\"\x87\x01\n" +
+	"\rexisting_rows\x18\x98\a \x01(\bR\fexistingRows\x126\n" +
+	"\x16withdrawn_consequences\x18\xe8\a \x01(\x04R\x15withdrawnConsequences\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -11998,18 +12091,19 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(v1.StepKind)(0),                     // 142: spex.types.v1.StepKind
 	(*v1.ReadingResult)(nil),             // 143: spex.types.v1.ReadingResult
 	(*v1.ErrorDetail)(nil),               // 144: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 145: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 146: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 147: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 148: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 149: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 150: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 151: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 152: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 153: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 154: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 155: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 156: spex.types.v1.Notifications
+	(*v1.Revision)(nil),                  // 145: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 146: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 147: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 148: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 149: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 150: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 151: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 152: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 153: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 154: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 155: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 156: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 157: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	121, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
@@ -12079,235 +12173,236 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	128, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
 	140, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
 	142, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	27,  // 67: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 68: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 69: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 70: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 71: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 72: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 73: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 74: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 75: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 76: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 77: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 78: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	144, // 79: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 80: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 81: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 82: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	130, // 83: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	34,  // 84: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	145, // 85: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	146, // 86: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	147, // 87: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	147, // 88: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	147, // 89: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	147, // 90: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 91: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	130, // 92: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 93: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	146, // 94: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	45,  // 95: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	145, // 96: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 97: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 98: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 99: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	147, // 100: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 101: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 102: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 103: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	130, // 104: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	130, // 105: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 106: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 107: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	130, // 108: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	147, // 109: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	147, // 110: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 111: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 112: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 113: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 114: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	147, // 115: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 116: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 117: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	147, // 118: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 119: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 120: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	147, // 121: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 122: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	130, // 123: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	130, // 124: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	66,  // 125: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	130, // 126: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	130, // 127: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	130, // 128: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	148, // 129: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	130, // 130: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	130, // 131: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	130, // 132: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	129, // 133: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	65,  // 134: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	130, // 135: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	147, // 136: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	136, // 137: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	130, // 138: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	130, // 139: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	149, // 140: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 141: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	138, // 142: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 143: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 144: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	130, // 145: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	130, // 146: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	150, // 147: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	130, // 148: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 149: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	135, // 150: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	130, // 151: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	147, // 152: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	130, // 153: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 154: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 155: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 156: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	147, // 157: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 158: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	147, // 159: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	151, // 160: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	130, // 161: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	130, // 162: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	130, // 163: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	147, // 164: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 165: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 166: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	81,  // 167: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	82,  // 168: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	147, // 169: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	130, // 170: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	130, // 171: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 172: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	147, // 173: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 174: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	86,  // 175: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	84,  // 176: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	85,  // 177: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 178: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 179: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	91,  // 180: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	89,  // 181: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 182: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 183: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 184: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 185: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 186: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	152, // 187: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	153, // 188: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	90,  // 189: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	130, // 190: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	140, // 191: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	130, // 192: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	148, // 193: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	154, // 194: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	155, // 195: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 196: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	156, // 197: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	94,  // 198: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	93,  // 199: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	95,  // 200: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	95,  // 201: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	130, // 202: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	97,  // 203: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	98,  // 204: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	130, // 205: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	148, // 206: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	101, // 207: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	101, // 208: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	148, // 209: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	101, // 210: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 211: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	148, // 212: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	106, // 213: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	106, // 214: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	106, // 215: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	107, // 216: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	98,  // 217: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 218: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	148, // 219: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	120, // 220: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 221: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 222: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 223: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 224: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 225: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 226: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 227: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 228: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 229: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 230: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 231: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 232: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 233: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 234: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 235: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 236: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 237: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 238: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 239: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 240: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 241: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 242: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 243: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 244: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	83,  // 245: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	92,  // 246: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	99,  // 247: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	102, // 248: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	104, // 249: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	108, // 250: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	110, // 251: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	112, // 252: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	114, // 253: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	116, // 254: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	118, // 255: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 256: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 257: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 258: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 259: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 260: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 261: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 262: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 263: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 264: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 265: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 266: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 267: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 268: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 269: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 270: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 271: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 272: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 273: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 274: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 275: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	88,  // 276: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 277: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 278: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 279: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	87,  // 280: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	96,  // 281: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	100, // 282: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	103, // 283: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	105, // 284: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	109, // 285: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	111, // 286: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	113, // 287: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	115, // 288: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	117, // 289: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	119, // 290: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	256, // [256:291] is the sub-list for method output_type
-	221, // [221:256] is the sub-list for method input_type
-	221, // [221:221] is the sub-list for extension type_name
-	221, // [221:221] is the sub-list for extension extendee
-	0,   // [0:221] is the sub-list for field type_name
+	145, // 67: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	27,  // 68: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 69: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 70: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 71: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 72: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 73: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 74: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 75: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 76: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 77: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 78: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 79: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	144, // 80: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 81: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 82: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 83: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	130, // 84: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	34,  // 85: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	146, // 86: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	147, // 87: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	148, // 88: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	148, // 89: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	148, // 90: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	148, // 91: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 92: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	130, // 93: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 94: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	147, // 95: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 96: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	146, // 97: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 98: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 99: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 100: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	148, // 101: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 102: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 103: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 104: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	130, // 105: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	130, // 106: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 107: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 108: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	130, // 109: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	148, // 110: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	148, // 111: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 112: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 113: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 114: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 115: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	148, // 116: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 117: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 118: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	148, // 119: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 120: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 121: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	148, // 122: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 123: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	130, // 124: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	130, // 125: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	66,  // 126: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	130, // 127: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	130, // 128: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	130, // 129: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	149, // 130: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	130, // 131: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	130, // 132: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	130, // 133: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	129, // 134: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	65,  // 135: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	130, // 136: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	148, // 137: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	136, // 138: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	130, // 139: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	130, // 140: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	150, // 141: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 142: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	138, // 143: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 144: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 145: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	130, // 146: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	130, // 147: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	151, // 148: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	130, // 149: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 150: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	135, // 151: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	130, // 152: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	148, // 153: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	130, // 154: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 155: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 156: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 157: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	148, // 158: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 159: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	148, // 160: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	152, // 161: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	130, // 162: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	130, // 163: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	130, // 164: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	148, // 165: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 166: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 167: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	81,  // 168: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	82,  // 169: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	148, // 170: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	130, // 171: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	130, // 172: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 173: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	148, // 174: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 175: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	86,  // 176: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	84,  // 177: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	85,  // 178: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 179: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 180: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	91,  // 181: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	89,  // 182: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 183: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 184: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 185: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 186: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 187: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	153, // 188: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	154, // 189: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	90,  // 190: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	130, // 191: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	140, // 192: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	130, // 193: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	149, // 194: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	155, // 195: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	156, // 196: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 197: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	157, // 198: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	94,  // 199: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	93,  // 200: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	95,  // 201: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	95,  // 202: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	130, // 203: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	97,  // 204: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	98,  // 205: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	130, // 206: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	149, // 207: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	101, // 208: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	101, // 209: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	149, // 210: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	101, // 211: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 212: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	149, // 213: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	106, // 214: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	106, // 215: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	106, // 216: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	107, // 217: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	98,  // 218: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 219: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	149, // 220: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	120, // 221: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 222: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 223: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 224: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 225: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 226: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 227: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 228: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 229: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 230: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 231: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 232: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 233: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 234: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 235: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 236: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 237: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 238: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 239: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 240: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 241: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 242: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 243: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 244: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 245: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	83,  // 246: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	92,  // 247: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	99,  // 248: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	102, // 249: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	104, // 250: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	108, // 251: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	110, // 252: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	112, // 253: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	114, // 254: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	116, // 255: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	118, // 256: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 257: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 258: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 259: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 260: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 261: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 262: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 263: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 264: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 265: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 266: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 267: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 268: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 269: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 270: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 271: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 272: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 273: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 274: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 275: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 276: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	88,  // 277: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 278: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 279: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 280: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	87,  // 281: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	96,  // 282: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	100, // 283: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	103, // 284: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	105, // 285: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	109, // 286: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	111, // 287: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	113, // 288: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	115, // 289: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	117, // 290: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	119, // 291: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	257, // [257:292] is the sub-list for method output_type
+	222, // [222:257] is the sub-list for method input_type
+	222, // [222:222] is the sub-list for extension type_name
+	222, // [222:222] is the sub-list for extension extendee
+	0,   // [0:222] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

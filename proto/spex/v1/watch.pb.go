@@ -307,7 +307,9 @@ type Report struct {
 	// The data of the step, if the report is about one that is stored.
 	Data map[string]string `protobuf:"bytes,501,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The id of the deviation that the report counts for, or whose finding it withdraws; empty if there is none.
-	DeviationId   string `protobuf:"bytes,900,opt,name=deviation_id,json=deviationId,proto3" json:"deviation_id,omitempty"`
+	DeviationId string `protobuf:"bytes,900,opt,name=deviation_id,json=deviationId,proto3" json:"deviation_id,omitempty"`
+	// A late step may still withdraw the finding.
+	Revisable     bool `protobuf:"varint,1000,opt,name=revisable,proto3" json:"revisable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +554,13 @@ func (x *Report) GetDeviationId() string {
 	return ""
 }
 
+func (x *Report) GetRevisable() bool {
+	if x != nil {
+		return x.Revisable
+	}
+	return false
+}
+
 // ReportGap states that a shard no longer has some reports that the filters might have matched.
 type ReportGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -645,7 +654,8 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\areports\x18\x01 \x03(\v2\x0f.spex.v1.ReportR\areports\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12&\n" +
 	"\x04gaps\x18\x03 \x03(\v2\x12.spex.v1.ReportGapR\x04gaps\x121\n" +
-	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xed\t\n" +
+	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\x8c\n" +
+	"\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12-\n" +
@@ -682,7 +692,8 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"lossReason\x121\n" +
 	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12.\n" +
 	"\x04data\x18\xf5\x03 \x03(\v2\x19.spex.v1.Report.DataEntryR\x04data\x12\"\n" +
-	"\fdeviation_id\x18\x84\a \x01(\tR\vdeviationId\x1a7\n" +
+	"\fdeviation_id\x18\x84\a \x01(\tR\vdeviationId\x12\x1d\n" +
+	"\trevisable\x18\xe8\a \x01(\bR\trevisable\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +

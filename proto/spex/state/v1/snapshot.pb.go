@@ -1538,7 +1538,12 @@ type DeviationRecord struct {
 	// When the newest step or consequence was stored; 0 means last_time.
 	LastStoredTime int64 `protobuf:"varint,231,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
 	// As in LedgerRecord.
-	Course        []int64 `protobuf:"zigzag64,900,rep,packed,name=course,proto3" json:"course,omitempty"`
+	Course []int64 `protobuf:"zigzag64,900,rep,packed,name=course,proto3" json:"course,omitempty"`
+	// The steps and consequences that were withdrawn here, and that another shard has counted.
+	Withdrawn             uint64 `protobuf:"varint,1000,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	WithdrawnConsequences uint64 `protobuf:"varint,1001,opt,name=withdrawn_consequences,json=withdrawnConsequences,proto3" json:"withdrawn_consequences,omitempty"`
+	// Steps before last, the oldest first. One of them takes its place if it is withdrawn.
+	Earlier       []*Sighting `protobuf:"bytes,1002,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1699,6 +1704,88 @@ func (x *DeviationRecord) GetCourse() []int64 {
 	return nil
 }
 
+func (x *DeviationRecord) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *DeviationRecord) GetWithdrawnConsequences() uint64 {
+	if x != nil {
+		return x.WithdrawnConsequences
+	}
+	return 0
+}
+
+func (x *DeviationRecord) GetEarlier() []*Sighting {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// Sighting is one step of a deviation. Times are unix nanoseconds.
+type Sighting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          *StepRef               `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime     int64                  `protobuf:"varint,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sighting) Reset() {
+	*x = Sighting{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sighting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sighting) ProtoMessage() {}
+
+func (x *Sighting) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
+func (*Sighting) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Sighting) GetStep() *StepRef {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *Sighting) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Sighting) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
 // TallyRecord counts the transitions of a specification in all its versions together.
 type TallyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1712,7 +1799,7 @@ type TallyRecord struct {
 
 func (x *TallyRecord) Reset() {
 	*x = TallyRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1811,7 @@ func (x *TallyRecord) String() string {
 func (*TallyRecord) ProtoMessage() {}
 
 func (x *TallyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1824,7 @@ func (x *TallyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TallyRecord.ProtoReflect.Descriptor instead.
 func (*TallyRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TallyRecord) GetNamespace() string {
@@ -1776,16 +1863,18 @@ type Tally struct {
 	FirstTime int64 `protobuf:"varint,3,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
 	LastTime  int64 `protobuf:"varint,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	// Pairs: a minute or hour since 1970, and how often the transition happened in it.
-	Minutes       []uint32 `protobuf:"varint,5,rep,packed,name=minutes,proto3" json:"minutes,omitempty"`
-	Hours         []uint32 `protobuf:"varint,6,rep,packed,name=hours,proto3" json:"hours,omitempty"`
-	Incomplete    bool     `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Minutes    []uint32 `protobuf:"varint,5,rep,packed,name=minutes,proto3" json:"minutes,omitempty"`
+	Hours      []uint32 `protobuf:"varint,6,rep,packed,name=hours,proto3" json:"hours,omitempty"`
+	Incomplete bool     `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The steps that were withdrawn here, and that another shard has counted.
+	Withdrawn     uint64 `protobuf:"varint,8,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1886,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1899,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Tally) GetTransition() *v1.Transition {
@@ -1862,6 +1951,13 @@ func (x *Tally) GetIncomplete() bool {
 	return false
 }
 
+func (x *Tally) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
 type MetaEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -1872,7 +1968,7 @@ type MetaEntry struct {
 
 func (x *MetaEntry) Reset() {
 	*x = MetaEntry{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1980,7 @@ func (x *MetaEntry) String() string {
 func (*MetaEntry) ProtoMessage() {}
 
 func (x *MetaEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1993,7 @@ func (x *MetaEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEntry.ProtoReflect.Descriptor instead.
 func (*MetaEntry) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MetaEntry) GetKey() string {
@@ -1958,13 +2054,14 @@ type InstanceRecord struct {
 	Adopted       bool              `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
 	Positions     []*PositionRecord `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	Rows          *RowsRecord       `protobuf:"bytes,620,opt,name=rows,proto3" json:"rows,omitempty"`
+	Order         *OrderRecord      `protobuf:"bytes,700,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2073,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2086,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *InstanceRecord) GetKey() *Key {
@@ -2195,6 +2292,13 @@ func (x *InstanceRecord) GetRows() *RowsRecord {
 	return nil
 }
 
+func (x *InstanceRecord) GetOrder() *OrderRecord {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
 // RowsRecord is what an instance remembers about the rows of a database. Its lists of actions are sorted.
 type RowsRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2220,7 +2324,7 @@ type RowsRecord struct {
 
 func (x *RowsRecord) Reset() {
 	*x = RowsRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2336,7 @@ func (x *RowsRecord) String() string {
 func (*RowsRecord) ProtoMessage() {}
 
 func (x *RowsRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2349,7 @@ func (x *RowsRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowsRecord.ProtoReflect.Descriptor instead.
 func (*RowsRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RowsRecord) GetKeys() []uint64 {
@@ -2334,7 +2438,7 @@ type PositionRecord struct {
 
 func (x *PositionRecord) Reset() {
 	*x = PositionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2450,7 @@ func (x *PositionRecord) String() string {
 func (*PositionRecord) ProtoMessage() {}
 
 func (x *PositionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2463,7 @@ func (x *PositionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
 func (*PositionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PositionRecord) GetPosition() *v1.Position {
@@ -2421,7 +2525,7 @@ type ReadRecord struct {
 
 func (x *ReadRecord) Reset() {
 	*x = ReadRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2537,7 @@ func (x *ReadRecord) String() string {
 func (*ReadRecord) ProtoMessage() {}
 
 func (x *ReadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2550,7 @@ func (x *ReadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecord.ProtoReflect.Descriptor instead.
 func (*ReadRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadRecord) GetMapping() uint32 {
@@ -2526,7 +2630,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2642,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2655,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -2591,7 +2695,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2707,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2720,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -2682,7 +2786,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2798,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2811,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2803,7 +2907,7 @@ type PartialTotals struct {
 
 func (x *PartialTotals) Reset() {
 	*x = PartialTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2919,7 @@ func (x *PartialTotals) String() string {
 func (*PartialTotals) ProtoMessage() {}
 
 func (x *PartialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2932,7 @@ func (x *PartialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
 func (*PartialTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PartialTotals) GetActions() []*ActionTotals {
@@ -2874,7 +2978,7 @@ type ActionTotals struct {
 
 func (x *ActionTotals) Reset() {
 	*x = ActionTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2990,7 @@ func (x *ActionTotals) String() string {
 func (*ActionTotals) ProtoMessage() {}
 
 func (x *ActionTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +3003,7 @@ func (x *ActionTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
 func (*ActionTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ActionTotals) GetAction() string {
@@ -2959,7 +3063,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3075,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3088,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -3084,7 +3188,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3096,7 +3200,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3109,7 +3213,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -3159,7 +3263,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3275,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3288,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -3257,7 +3361,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3373,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3386,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -3359,16 +3463,24 @@ type StepRecord struct {
 	// The next step did not come in time.
 	TimedOut bool `protobuf:"varint,231,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	// As rules.Data encodes it.
-	Data          string        `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
-	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
-	Kind          v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	Data     string        `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
+	Findings []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
+	Kind     v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	// These begin at feature level 10. evidence has the bits of fsm.evidenceFlags.
+	Evidence uint32 `protobuf:"varint,700,opt,name=evidence,proto3" json:"evidence,omitempty"`
+	// Checksums of a source that keeps its order, and of a database.
+	Source   uint32 `protobuf:"fixed32,701,opt,name=source,proto3" json:"source,omitempty"`
+	Database uint32 `protobuf:"varint,702,opt,name=database,proto3" json:"database,omitempty"`
+	// The place of the step in the order in which the steps happened, less its sequence number.
+	Shift         int32         `protobuf:"zigzag32,703,opt,name=shift,proto3" json:"shift,omitempty"`
+	Rare          *RareEvidence `protobuf:"bytes,704,opt,name=rare,proto3" json:"rare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3492,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3505,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -3466,6 +3578,364 @@ func (x *StepRecord) GetKind() v1.StepKind {
 	return v1.StepKind(0)
 }
 
+func (x *StepRecord) GetEvidence() uint32 {
+	if x != nil {
+		return x.Evidence
+	}
+	return 0
+}
+
+func (x *StepRecord) GetSource() uint32 {
+	if x != nil {
+		return x.Source
+	}
+	return 0
+}
+
+func (x *StepRecord) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
+func (x *StepRecord) GetShift() int32 {
+	if x != nil {
+		return x.Shift
+	}
+	return 0
+}
+
+func (x *StepRecord) GetRare() *RareEvidence {
+	if x != nil {
+		return x.Rare
+	}
+	return nil
+}
+
+// RareEvidence has what only some steps need to be judged again. Times are unix nanoseconds.
+type RareEvidence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if it is not the event time.
+	CommitTime int64 `protobuf:"varint,1,opt,name=commit_time,json=commitTime,proto3" json:"commit_time,omitempty"`
+	// The position of a source that counts for each instance by itself, such as the version of a row.
+	Major uint64 `protobuf:"varint,2,opt,name=major,proto3" json:"major,omitempty"`
+	Minor uint64 `protobuf:"varint,3,opt,name=minor,proto3" json:"minor,omitempty"`
+	// The steps that it follows from, and the requests that it has waited for in vain.
+	Causes        []uint64 `protobuf:"varint,4,rep,packed,name=causes,proto3" json:"causes,omitempty"`
+	MissingCauses []string `protobuf:"bytes,5,rep,name=missing_causes,json=missingCauses,proto3" json:"missing_causes,omitempty"`
+	// How long it was held.
+	HeldNanos int64 `protobuf:"varint,6,opt,name=held_nanos,json=heldNanos,proto3" json:"held_nanos,omitempty"`
+	// The clock skew of its mapping, if the step is late and that is above the tolerance of the specification.
+	ToleranceNanos int64 `protobuf:"varint,7,opt,name=tolerance_nanos,json=toleranceNanos,proto3" json:"tolerance_nanos,omitempty"`
+	// If a source told of the step after a program had: the sequence number that the instance had then.
+	JoinedAfter uint64 `protobuf:"varint,8,opt,name=joined_after,json=joinedAfter,proto3" json:"joined_after,omitempty"`
+	// See spex.types.v1.Revision.
+	RevisedTime      int64          `protobuf:"varint,9,opt,name=revised_time,json=revisedTime,proto3" json:"revised_time,omitempty"`
+	FirstConformance string         `protobuf:"bytes,10,opt,name=first_conformance,json=firstConformance,proto3" json:"first_conformance,omitempty"`
+	FirstTransition  *v1.Transition `protobuf:"bytes,11,opt,name=first_transition,json=firstTransition,proto3" json:"first_transition,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RareEvidence) Reset() {
+	*x = RareEvidence{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RareEvidence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RareEvidence) ProtoMessage() {}
+
+func (x *RareEvidence) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RareEvidence.ProtoReflect.Descriptor instead.
+func (*RareEvidence) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RareEvidence) GetCommitTime() int64 {
+	if x != nil {
+		return x.CommitTime
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetMajor() uint64 {
+	if x != nil {
+		return x.Major
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetMinor() uint64 {
+	if x != nil {
+		return x.Minor
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetCauses() []uint64 {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+func (x *RareEvidence) GetMissingCauses() []string {
+	if x != nil {
+		return x.MissingCauses
+	}
+	return nil
+}
+
+func (x *RareEvidence) GetHeldNanos() int64 {
+	if x != nil {
+		return x.HeldNanos
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetToleranceNanos() int64 {
+	if x != nil {
+		return x.ToleranceNanos
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetJoinedAfter() uint64 {
+	if x != nil {
+		return x.JoinedAfter
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetRevisedTime() int64 {
+	if x != nil {
+		return x.RevisedTime
+	}
+	return 0
+}
+
+func (x *RareEvidence) GetFirstConformance() string {
+	if x != nil {
+		return x.FirstConformance
+	}
+	return ""
+}
+
+func (x *RareEvidence) GetFirstTransition() *v1.Transition {
+	if x != nil {
+		return x.FirstTransition
+	}
+	return nil
+}
+
+// OrderRecord is what an instance needs to give a late step its place.
+type OrderRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sequence number of the instance, less that of the step that happened last.
+	Behind uint64 `protobuf:"varint,1,opt,name=behind,proto3" json:"behind,omitempty"`
+	// See spex.v1.Instance.order_unknown.
+	Unknown bool `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	// The oldest first.
+	Saved         []*SavedState `protobuf:"bytes,3,rep,name=saved,proto3" json:"saved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OrderRecord) Reset() {
+	*x = OrderRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OrderRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OrderRecord) ProtoMessage() {}
+
+func (x *OrderRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
+func (*OrderRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *OrderRecord) GetBehind() uint64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *OrderRecord) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
+}
+
+func (x *OrderRecord) GetSaved() []*SavedState {
+	if x != nil {
+		return x.Saved
+	}
+	return nil
+}
+
+// SavedState is an instance as it was after its steps up to seq. All of those happened before all later ones.
+type SavedState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The one of them that happened last.
+	LastSeq      uint64 `protobuf:"varint,2,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
+	OrderUnknown bool   `protobuf:"varint,3,opt,name=order_unknown,json=orderUnknown,proto3" json:"order_unknown,omitempty"`
+	// The rest is as in InstanceRecord.
+	State            string                `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	OffModel         bool                  `protobuf:"varint,5,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
+	Conformance      string                `protobuf:"bytes,6,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Rules            *RuleState            `protobuf:"bytes,7,opt,name=rules,proto3" json:"rules,omitempty"`
+	Frontier         []byte                `protobuf:"bytes,8,opt,name=frontier,proto3" json:"frontier,omitempty"`
+	FrontierAnywhere bool                  `protobuf:"varint,9,opt,name=frontier_anywhere,json=frontierAnywhere,proto3" json:"frontier_anywhere,omitempty"`
+	FrontierFrom     uint64                `protobuf:"varint,10,opt,name=frontier_from,json=frontierFrom,proto3" json:"frontier_from,omitempty"`
+	RunViolations    []*RunViolationRecord `protobuf:"bytes,11,rep,name=run_violations,json=runViolations,proto3" json:"run_violations,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *SavedState) Reset() {
+	*x = SavedState{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedState) ProtoMessage() {}
+
+func (x *SavedState) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
+func (*SavedState) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *SavedState) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *SavedState) GetLastSeq() uint64 {
+	if x != nil {
+		return x.LastSeq
+	}
+	return 0
+}
+
+func (x *SavedState) GetOrderUnknown() bool {
+	if x != nil {
+		return x.OrderUnknown
+	}
+	return false
+}
+
+func (x *SavedState) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SavedState) GetOffModel() bool {
+	if x != nil {
+		return x.OffModel
+	}
+	return false
+}
+
+func (x *SavedState) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *SavedState) GetRules() *RuleState {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *SavedState) GetFrontier() []byte {
+	if x != nil {
+		return x.Frontier
+	}
+	return nil
+}
+
+func (x *SavedState) GetFrontierAnywhere() bool {
+	if x != nil {
+		return x.FrontierAnywhere
+	}
+	return false
+}
+
+func (x *SavedState) GetFrontierFrom() uint64 {
+	if x != nil {
+		return x.FrontierFrom
+	}
+	return 0
+}
+
+func (x *SavedState) GetRunViolations() []*RunViolationRecord {
+	if x != nil {
+		return x.RunViolations
+	}
+	return nil
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -3475,7 +3945,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3957,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3970,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -3532,7 +4002,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +4014,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +4027,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -3653,7 +4123,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +4135,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +4148,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -3709,7 +4179,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +4191,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +4204,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -3811,7 +4281,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +4293,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +4306,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -3865,7 +4335,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +4347,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +4360,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -3946,14 +4416,18 @@ type ReportRecord struct {
 	Lost    *LostStepRecord `protobuf:"bytes,233,opt,name=lost,proto3" json:"lost,omitempty"`
 	Finding *v1.Finding     `protobuf:"bytes,500,opt,name=finding,proto3" json:"finding,omitempty"`
 	// As rules.Data encodes it.
-	Data          string `protobuf:"bytes,501,opt,name=data,proto3" json:"data,omitempty"`
+	Data string `protobuf:"bytes,501,opt,name=data,proto3" json:"data,omitempty"`
+	// See spex.v1.Report.
+	Revisable bool `protobuf:"varint,700,opt,name=revisable,proto3" json:"revisable,omitempty"`
+	// For a withdrawal without a deadline: when its step was stored, unix nanoseconds.
+	StepTime      int64 `protobuf:"varint,701,opt,name=step_time,json=stepTime,proto3" json:"step_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3965,7 +4439,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3978,7 +4452,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -4121,6 +4595,20 @@ func (x *ReportRecord) GetData() string {
 	return ""
 }
 
+func (x *ReportRecord) GetRevisable() bool {
+	if x != nil {
+		return x.Revisable
+	}
+	return false
+}
+
+func (x *ReportRecord) GetStepTime() int64 {
+	if x != nil {
+		return x.StepTime
+	}
+	return 0
+}
+
 type SpecVersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -4138,7 +4626,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4638,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4651,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -4232,7 +4720,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4244,7 +4732,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4257,7 +4745,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -4375,7 +4863,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4875,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4888,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -4478,7 +4966,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4978,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4991,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -4601,7 +5089,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +5101,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +5114,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -4655,7 +5143,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +5155,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +5168,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -4709,7 +5197,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +5209,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +5222,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -4763,7 +5251,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +5263,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +5276,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -4947,7 +5435,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tSET_MODEL\x10\x01\x12\x0f\n" +
 	"\vSET_LEARNED\x10\x02\x12\x0f\n" +
 	"\vSET_PENDING\x10\x03\x12\x10\n" +
-	"\fSET_ACCEPTED\x10\x04\"\xe8\x05\n" +
+	"\fSET_ACCEPTED\x10\x04\"\xf3\x06\n" +
 	"\x0fDeviationRecord\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
@@ -4970,12 +5458,20 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0flast_event_time\x18\xd3\x01 \x01(\x03R\rlastEventTime\x12@\n" +
 	"\fconsequences\x18\xe6\x01 \x01(\v2\x1b.spex.types.v1.ConsequencesR\fconsequences\x12)\n" +
 	"\x10last_stored_time\x18\xe7\x01 \x01(\x03R\x0elastStoredTime\x12\x17\n" +
-	"\x06course\x18\x84\a \x03(\x12R\x06course\"\x94\x01\n" +
+	"\x06course\x18\x84\a \x03(\x12R\x06course\x12\x1d\n" +
+	"\twithdrawn\x18\xe8\a \x01(\x04R\twithdrawn\x126\n" +
+	"\x16withdrawn_consequences\x18\xe9\a \x01(\x04R\x15withdrawnConsequences\x122\n" +
+	"\aearlier\x18\xea\a \x03(\v2\x17.spex.state.v1.SightingR\aearlier\"i\n" +
+	"\bSighting\x12*\n" +
+	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1d\n" +
+	"\n" +
+	"event_time\x18\x03 \x01(\x03R\teventTime\"\x94\x01\n" +
 	"\vTallyRecord\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12#\n" +
 	"\rfirst_version\x18\x03 \x01(\x04R\ffirstVersion\x12.\n" +
-	"\atallies\x18\x04 \x03(\v2\x14.spex.state.v1.TallyR\atallies\"\xe4\x01\n" +
+	"\atallies\x18\x04 \x03(\v2\x14.spex.state.v1.TallyR\atallies\"\x82\x02\n" +
 	"\x05Tally\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
@@ -4988,10 +5484,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05hours\x18\x06 \x03(\rR\x05hours\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\a \x01(\bR\n" +
-	"incomplete\"3\n" +
+	"incomplete\x12\x1c\n" +
+	"\twithdrawn\x18\b \x01(\x04R\twithdrawn\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xdd\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x90\t\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -5026,7 +5523,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
 	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\x12.\n" +
-	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\"\x91\x02\n" +
+	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\x121\n" +
+	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\"\x91\x02\n" +
 	"\n" +
 	"RowsRecord\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\x06R\x04keys\x12\x1b\n" +
@@ -5143,7 +5641,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\flast_actions\x18\x06 \x03(\tR\vlastActions\x12\x18\n" +
 	"\aactions\x18\a \x01(\x04R\aactions\x12\x1a\n" +
 	"\banywhere\x18\b \x01(\bR\banywhere\x12&\n" +
-	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xaa\x03\n" +
+	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xc6\x04\n" +
 	"\n" +
 	"StepRecord\x129\n" +
 	"\n" +
@@ -5158,7 +5656,45 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\ttimed_out\x18\xe7\x01 \x01(\bR\btimedOut\x12\x13\n" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x123\n" +
 	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12,\n" +
-	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\"@\n" +
+	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x12\x1b\n" +
+	"\bevidence\x18\xbc\x05 \x01(\rR\bevidence\x12\x17\n" +
+	"\x06source\x18\xbd\x05 \x01(\aR\x06source\x12\x1b\n" +
+	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
+	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
+	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\"\x9b\x03\n" +
+	"\fRareEvidence\x12\x1f\n" +
+	"\vcommit_time\x18\x01 \x01(\x03R\n" +
+	"commitTime\x12\x14\n" +
+	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
+	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
+	"\x06causes\x18\x04 \x03(\x04R\x06causes\x12%\n" +
+	"\x0emissing_causes\x18\x05 \x03(\tR\rmissingCauses\x12\x1d\n" +
+	"\n" +
+	"held_nanos\x18\x06 \x01(\x03R\theldNanos\x12'\n" +
+	"\x0ftolerance_nanos\x18\a \x01(\x03R\x0etoleranceNanos\x12!\n" +
+	"\fjoined_after\x18\b \x01(\x04R\vjoinedAfter\x12!\n" +
+	"\frevised_time\x18\t \x01(\x03R\vrevisedTime\x12+\n" +
+	"\x11first_conformance\x18\n" +
+	" \x01(\tR\x10firstConformance\x12D\n" +
+	"\x10first_transition\x18\v \x01(\v2\x19.spex.types.v1.TransitionR\x0ffirstTransition\"p\n" +
+	"\vOrderRecord\x12\x16\n" +
+	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
+	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
+	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\"\x9b\x03\n" +
+	"\n" +
+	"SavedState\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
+	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12#\n" +
+	"\rorder_unknown\x18\x03 \x01(\bR\forderUnknown\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
+	"\toff_model\x18\x05 \x01(\bR\boffModel\x12 \n" +
+	"\vconformance\x18\x06 \x01(\tR\vconformance\x12.\n" +
+	"\x05rules\x18\a \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x12\x1a\n" +
+	"\bfrontier\x18\b \x01(\fR\bfrontier\x12+\n" +
+	"\x11frontier_anywhere\x18\t \x01(\bR\x10frontierAnywhere\x12#\n" +
+	"\rfrontier_from\x18\n" +
+	" \x01(\x04R\ffrontierFrom\x12H\n" +
+	"\x0erun_violations\x18\v \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\"@\n" +
 	"\rHistoryRecord\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xf1\x02\n" +
 	"\n" +
@@ -5198,7 +5734,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0eHeldStepRecord\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05until\x18\x03 \x01(\x03R\x05until\"\xbe\x06\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\"\xfb\x06\n" +
 	"\fReportRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12*\n" +
@@ -5222,7 +5758,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0ealso_deviation\x18\xe8\x01 \x01(\bR\ralsoDeviation\x122\n" +
 	"\x04lost\x18\xe9\x01 \x01(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\x121\n" +
 	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12\x13\n" +
-	"\x04data\x18\xf5\x03 \x01(\tR\x04data\"\xdd\x01\n" +
+	"\x04data\x18\xf5\x03 \x01(\tR\x04data\x12\x1d\n" +
+	"\trevisable\x18\xbc\x05 \x01(\bR\trevisable\x12\x1c\n" +
+	"\tstep_time\x18\xbd\x05 \x01(\x03R\bstepTime\"\xdd\x01\n" +
 	"\x11SpecVersionRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
 	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x1d\n" +
@@ -5303,7 +5841,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -5315,79 +5853,83 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*OverflowRecord)(nil),      // 7: spex.state.v1.OverflowRecord
 	(*ModelRecord)(nil),         // 8: spex.state.v1.ModelRecord
 	(*DeviationRecord)(nil),     // 9: spex.state.v1.DeviationRecord
-	(*TallyRecord)(nil),         // 10: spex.state.v1.TallyRecord
-	(*Tally)(nil),               // 11: spex.state.v1.Tally
-	(*MetaEntry)(nil),           // 12: spex.state.v1.MetaEntry
-	(*InstanceRecord)(nil),      // 13: spex.state.v1.InstanceRecord
-	(*RowsRecord)(nil),          // 14: spex.state.v1.RowsRecord
-	(*PositionRecord)(nil),      // 15: spex.state.v1.PositionRecord
-	(*ReadRecord)(nil),          // 16: spex.state.v1.ReadRecord
-	(*SourceRecord)(nil),        // 17: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 18: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 19: spex.state.v1.RuleState
-	(*PartialTotals)(nil),       // 20: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),        // 21: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),        // 22: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),    // 23: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),      // 24: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 25: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 26: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 27: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 28: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 29: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 30: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 31: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 32: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 33: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 34: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 35: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 36: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 37: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 38: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 39: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 40: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 41: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 42: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 43: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 44: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 45: spex.state.v1.Token
-	(*Change)(nil),              // 46: spex.state.v1.Change
-	(*Note)(nil),                // 47: spex.state.v1.Note
-	(*Decision)(nil),            // 48: spex.state.v1.Decision
-	(*Watermark)(nil),           // 49: spex.state.v1.Watermark
-	(*SourceMemo)(nil),          // 50: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),             // 51: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 52: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 53: spex.types.v1.Transition
-	(*Restore)(nil),             // 54: spex.state.v1.Restore
-	(*Split)(nil),               // 55: spex.state.v1.Split
-	(*SlotRange)(nil),           // 56: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 57: spex.state.v1.Settings
-	(*Backup)(nil),              // 58: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 59: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 60: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 61: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 62: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 63: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 64: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 65: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 66: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 67: spex.types.v1.Consequences
-	(*Key)(nil),                 // 68: spex.state.v1.Key
-	(*v1.Position)(nil),         // 69: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 70: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 71: spex.state.v1.PastRow
-	(v1.LossReason)(0),          // 72: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 73: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 74: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 75: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 76: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 77: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 78: spex.types.v1.Effect
-	(*Step)(nil),                // 79: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 80: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 81: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 82: spex.state.v1.Erasure
+	(*Sighting)(nil),            // 10: spex.state.v1.Sighting
+	(*TallyRecord)(nil),         // 11: spex.state.v1.TallyRecord
+	(*Tally)(nil),               // 12: spex.state.v1.Tally
+	(*MetaEntry)(nil),           // 13: spex.state.v1.MetaEntry
+	(*InstanceRecord)(nil),      // 14: spex.state.v1.InstanceRecord
+	(*RowsRecord)(nil),          // 15: spex.state.v1.RowsRecord
+	(*PositionRecord)(nil),      // 16: spex.state.v1.PositionRecord
+	(*ReadRecord)(nil),          // 17: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),        // 18: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 19: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 20: spex.state.v1.RuleState
+	(*PartialTotals)(nil),       // 21: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),        // 22: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),        // 23: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),    // 24: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),      // 25: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 26: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 27: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),        // 28: spex.state.v1.RareEvidence
+	(*OrderRecord)(nil),         // 29: spex.state.v1.OrderRecord
+	(*SavedState)(nil),          // 30: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),       // 31: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 32: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 33: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 34: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 35: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 36: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 37: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 38: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 39: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 40: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 41: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 42: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 43: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 44: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 45: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 46: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 47: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 48: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 49: spex.state.v1.Token
+	(*Change)(nil),              // 50: spex.state.v1.Change
+	(*Note)(nil),                // 51: spex.state.v1.Note
+	(*Decision)(nil),            // 52: spex.state.v1.Decision
+	(*Watermark)(nil),           // 53: spex.state.v1.Watermark
+	(*SourceMemo)(nil),          // 54: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),             // 55: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 56: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 57: spex.types.v1.Transition
+	(*Restore)(nil),             // 58: spex.state.v1.Restore
+	(*Split)(nil),               // 59: spex.state.v1.Split
+	(*SlotRange)(nil),           // 60: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 61: spex.state.v1.Settings
+	(*Backup)(nil),              // 62: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 63: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 64: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 65: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 66: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 67: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 68: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 69: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 70: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 71: spex.types.v1.Consequences
+	(*Key)(nil),                 // 72: spex.state.v1.Key
+	(*v1.Position)(nil),         // 73: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 74: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 75: spex.state.v1.PastRow
+	(v1.LossReason)(0),          // 76: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 77: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 78: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 79: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 80: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 81: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 82: spex.types.v1.Effect
+	(*Step)(nil),                // 83: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 84: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 85: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 86: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -5396,130 +5938,138 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	6,   // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
-	13,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	27,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	29,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	30,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	42,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	33,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	43,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	44,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	34,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	35,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	36,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	37,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	38,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
-	10,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	31,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	45,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	46,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	47,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	40,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	41,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	17,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
+	31,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	33,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	34,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	46,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	37,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	47,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	48,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	38,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	39,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	40,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	41,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	42,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
+	35,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	49,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	50,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	51,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	44,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	45,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	18,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	48,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	49,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	50,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
-	51,  // 31: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 32: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	53,  // 33: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 34: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	33,  // 35: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	54,  // 36: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	55,  // 37: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	55,  // 38: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	55,  // 39: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	56,  // 40: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	57,  // 41: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	54,  // 42: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	58,  // 43: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	55,  // 44: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	55,  // 45: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	51,  // 46: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	59,  // 47: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	60,  // 48: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	61,  // 49: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	52,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	53,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	54,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	55,  // 31: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	56,  // 32: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	57,  // 33: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	37,  // 34: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	37,  // 35: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	58,  // 36: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	59,  // 37: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	59,  // 38: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	59,  // 39: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	60,  // 40: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	61,  // 41: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	58,  // 42: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	62,  // 43: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	59,  // 44: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	59,  // 45: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	55,  // 46: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	63,  // 47: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	64,  // 48: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	65,  // 49: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 50: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	62,  // 51: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	66,  // 51: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 52: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	63,  // 53: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	53,  // 54: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	64,  // 55: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	65,  // 56: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	65,  // 57: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	66,  // 58: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	25,  // 59: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	67,  // 60: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	11,  // 61: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	53,  // 62: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	68,  // 63: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	51,  // 64: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	12,  // 65: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	25,  // 66: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	24,  // 67: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	19,  // 68: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	18,  // 69: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	15,  // 70: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	14,  // 71: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	69,  // 72: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	16,  // 73: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	15,  // 74: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	25,  // 75: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	53,  // 76: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	70,  // 77: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	22,  // 78: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	20,  // 79: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	21,  // 80: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	71,  // 81: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	23,  // 82: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	53,  // 83: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	72,  // 84: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	73,  // 85: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	53,  // 86: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	64,  // 87: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	74,  // 88: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	75,  // 89: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	76,  // 90: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	77,  // 91: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	26,  // 92: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	64,  // 93: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	78,  // 94: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	28,  // 95: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	65,  // 96: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	51,  // 97: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 98: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	25,  // 99: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	68,  // 100: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	32,  // 101: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	79,  // 102: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	51,  // 103: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 104: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	53,  // 105: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	74,  // 106: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	52,  // 107: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	60,  // 108: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 109: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	66,  // 110: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	75,  // 111: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	24,  // 112: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	76,  // 113: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	51,  // 114: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	59,  // 115: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	51,  // 116: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	60,  // 117: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	53,  // 118: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	80,  // 119: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	53,  // 120: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	81,  // 121: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 122: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	51,  // 123: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	82,  // 124: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	125, // [125:125] is the sub-list for method output_type
-	125, // [125:125] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	67,  // 53: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	57,  // 54: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	68,  // 55: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	69,  // 56: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	69,  // 57: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	70,  // 58: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	26,  // 59: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	71,  // 60: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 61: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	69,  // 62: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	12,  // 63: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	57,  // 64: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	72,  // 65: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	55,  // 66: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 67: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	26,  // 68: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	25,  // 69: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	20,  // 70: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	19,  // 71: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	16,  // 72: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	15,  // 73: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	29,  // 74: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	73,  // 75: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	17,  // 76: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	16,  // 77: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	26,  // 78: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	57,  // 79: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	74,  // 80: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	23,  // 81: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	21,  // 82: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	22,  // 83: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	75,  // 84: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	24,  // 85: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	57,  // 86: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	76,  // 87: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	77,  // 88: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	57,  // 89: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	68,  // 90: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	78,  // 91: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	79,  // 92: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	80,  // 93: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	81,  // 94: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	28,  // 95: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	57,  // 96: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	30,  // 97: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	20,  // 98: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	26,  // 99: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	27,  // 100: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	68,  // 101: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	82,  // 102: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	32,  // 103: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	69,  // 104: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	55,  // 105: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	57,  // 106: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	26,  // 107: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	72,  // 108: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	36,  // 109: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	83,  // 110: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	55,  // 111: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 112: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	57,  // 113: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	78,  // 114: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	56,  // 115: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	64,  // 116: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	26,  // 117: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	70,  // 118: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	79,  // 119: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	25,  // 120: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	80,  // 121: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	55,  // 122: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	63,  // 123: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	55,  // 124: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	64,  // 125: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	57,  // 126: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	84,  // 127: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	57,  // 128: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	85,  // 129: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 130: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	55,  // 131: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 132: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -5567,7 +6117,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -649,7 +649,8 @@ const (
 	Effect_EFFECT_SKIPPED Effect = 6
 	// The instance was deleted.
 	Effect_EFFECT_FORGOTTEN Effect = 7
-	// The step has a Reading, and is dropped: the instance has taken a step with a later time or position.
+	// The step is dropped, and counts as not checked: the instance has taken a step with a later time or position, and this one
+	// cannot take its place before that.
 	Effect_EFFECT_OUT_OF_ORDER Effect = 8
 	// The step has a Reading, and is dropped: an erased instance was read beyond this position, and may be this one.
 	Effect_EFFECT_MAYBE_ERASED Effect = 9
@@ -728,6 +729,8 @@ const (
 	StepKind_STEP_KIND_RESYNCED StepKind = 3
 	// A request named this state as its from_state, and the instance was in another. The action is __missed__.
 	StepKind_STEP_KIND_MISSED StepKind = 4
+	// Spex had derived the step from a record, and a late step has shown that it did not happen. It counts for nothing.
+	StepKind_STEP_KIND_SET_ASIDE StepKind = 5
 )
 
 // Enum value maps for StepKind.
@@ -738,6 +741,7 @@ var (
 		2: "STEP_KIND_ADOPTED",
 		3: "STEP_KIND_RESYNCED",
 		4: "STEP_KIND_MISSED",
+		5: "STEP_KIND_SET_ASIDE",
 	}
 	StepKind_value = map[string]int32{
 		"STEP_KIND_UNSPECIFIED": 0,
@@ -745,6 +749,7 @@ var (
 		"STEP_KIND_ADOPTED":     2,
 		"STEP_KIND_RESYNCED":    3,
 		"STEP_KIND_MISSED":      4,
+		"STEP_KIND_SET_ASIDE":   5,
 	}
 )
 
@@ -1553,7 +1558,11 @@ type Specification struct {
 	Timeouts []*StateTimeout `protobuf:"bytes,503,rep,name=timeouts,proto3" json:"timeouts,omitempty"`
 	// The actions that keep the state. `transitions` ends with a loop for each of them in each of
 	// its states; the server adds those that are missing. With parts, each part has its own.
-	Stays         []*Stay `protobuf:"bytes,504,rep,name=stays,proto3" json:"stays,omitempty"`
+	Stays []*Stay `protobuf:"bytes,504,rep,name=stays,proto3" json:"stays,omitempty"`
+	// How far the clocks of the programs that report one instance may differ. Absent means the default of 1 second.
+	ClockTolerance *durationpb.Duration `protobuf:"bytes,700,opt,name=clock_tolerance,json=clockTolerance,proto3" json:"clock_tolerance,omitempty"`
+	// Steps are judged in the order in which they arrive, whatever their event times.
+	ArrivalOrder  bool `protobuf:"varint,701,opt,name=arrival_order,json=arrivalOrder,proto3" json:"arrival_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1712,6 +1721,20 @@ func (x *Specification) GetStays() []*Stay {
 		return x.Stays
 	}
 	return nil
+}
+
+func (x *Specification) GetClockTolerance() *durationpb.Duration {
+	if x != nil {
+		return x.ClockTolerance
+	}
+	return nil
+}
+
+func (x *Specification) GetArrivalOrder() bool {
+	if x != nil {
+		return x.ArrivalOrder
+	}
+	return false
 }
 
 // Stay allows actions that keep the state. Unlike other loops, they neither keep a state from
@@ -2091,7 +2114,7 @@ type Finding struct {
 	// For RULE_OVERDUE and TIMEOUT: how long the step could take, and until when.
 	Within   *durationpb.Duration   `protobuf:"bytes,7,opt,name=within,proto3" json:"within,omitempty"`
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	// A late step has shown that it was in time.
+	// A late step has shown that it was in time, or that it was no fault.
 	Withdrawn bool `protobuf:"varint,9,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// For RULE_UNCHECKED: why. If a field is to blame: its name, the beginning of its text, and its step, which is 1 for metadata.
 	// It is 0 for a step of a Past. For NO_STEP and PAST_TIME, field is the action.
@@ -2106,7 +2129,10 @@ type Finding struct {
 	// The version that has the deadline, if the instance was migrated between the step and the finding; else 0.
 	SpecVersion uint64 `protobuf:"varint,520,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// It is about a step of a Past, which is in no history. seq is the last step that the instance had when the past came.
-	ExistingRows  bool `protobuf:"varint,620,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
+	ExistingRows bool `protobuf:"varint,620,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
+	// With withdrawn: a late step has taken its place, and the steps after it were judged again. Then kind may also be DEVIATION, for
+	// the verdict of the step.
+	Revised       bool `protobuf:"varint,700,opt,name=revised,proto3" json:"revised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2260,26 +2286,99 @@ func (x *Finding) GetExistingRows() bool {
 	return false
 }
 
+func (x *Finding) GetRevised() bool {
+	if x != nil {
+		return x.Revised
+	}
+	return false
+}
+
+// Revision says that a step was judged again, with another result, after a late step had taken its place.
+type Revision struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When that last happened.
+	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The conformance and the transition that the step had when it was first judged.
+	Conformance   string      `protobuf:"bytes,2,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Transition    *Transition `protobuf:"bytes,3,opt,name=transition,proto3" json:"transition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revision) Reset() {
+	*x = Revision{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revision) ProtoMessage() {}
+
+func (x *Revision) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revision.ProtoReflect.Descriptor instead.
+func (*Revision) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Revision) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Revision) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Revision) GetTransition() *Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
 // RuleCounts says how often a rule was applied.
 type RuleCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Steps that fulfilled the rule, or closed its deadline in time.
 	Passed uint64 `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
 	Broken uint64 `protobuf:"varint,2,opt,name=broken,proto3" json:"broken,omitempty"`
-	// Deadlines that passed, and how many of these findings were withdrawn later.
+	// Deadlines that passed. withdrawn counts the findings in broken and overdue that a late step has withdrawn.
 	Overdue   uint64 `protobuf:"varint,3,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	Withdrawn uint64 `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	Unchecked uint64 `protobuf:"varint,5,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	// When the rule was last broken or overdue, and last unchecked.
 	LastViolationTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_violation_time,json=lastViolationTime,proto3" json:"last_violation_time,omitempty"`
 	LastUncheckedTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=last_unchecked_time,json=lastUncheckedTime,proto3" json:"last_unchecked_time,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// What a late step has taken back from passed and unchecked, and what another shard or version has counted.
+	PassedWithdrawn    uint64 `protobuf:"varint,8,opt,name=passed_withdrawn,json=passedWithdrawn,proto3" json:"passed_withdrawn,omitempty"`
+	UncheckedWithdrawn uint64 `protobuf:"varint,9,opt,name=unchecked_withdrawn,json=uncheckedWithdrawn,proto3" json:"unchecked_withdrawn,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2390,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2403,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2356,6 +2455,20 @@ func (x *RuleCounts) GetLastUncheckedTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *RuleCounts) GetPassedWithdrawn() uint64 {
+	if x != nil {
+		return x.PassedWithdrawn
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetUncheckedWithdrawn() uint64 {
+	if x != nil {
+		return x.UncheckedWithdrawn
+	}
+	return 0
+}
+
 // SpecificationPart is one of several transition systems that run side by side. All
 // parts that have an action take it together.
 type SpecificationPart struct {
@@ -2372,7 +2485,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2497,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2510,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2467,7 +2580,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2592,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2605,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -2608,7 +2721,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2733,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2746,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -2669,7 +2782,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2794,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2807,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -2729,7 +2842,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2854,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2867,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Position) GetSource() string {
@@ -2810,15 +2923,20 @@ type Reading struct {
 	SourceTime bool `protobuf:"varint,9,opt,name=source_time,json=sourceTime,proto3" json:"source_time,omitempty"`
 	// For a step with adopt: the entity has existed before the record, so Spex does not guess the state of an unknown instance. It adopts
 	// it in earlier_state and judges the step; else in to_state; and without both it skips the step. A known instance ignores these two.
-	Existed       bool   `protobuf:"varint,10,opt,name=existed,proto3" json:"existed,omitempty"`
-	EarlierState  string `protobuf:"bytes,11,opt,name=earlier_state,json=earlierState,proto3" json:"earlier_state,omitempty"`
+	Existed      bool   `protobuf:"varint,10,opt,name=existed,proto3" json:"existed,omitempty"`
+	EarlierState string `protobuf:"bytes,11,opt,name=earlier_state,json=earlierState,proto3" json:"earlier_state,omitempty"`
+	// Not 0 if the record is a committed change: a checksum of the identity of its database. The changes of one database are in the order
+	// of their commits, and those with the same commit time are one moment. From feature level 10 on.
+	Database uint32 `protobuf:"fixed32,12,opt,name=database,proto3" json:"database,omitempty"`
+	// With database: the time of the commit in Unix nanoseconds. 0 means the event time.
+	CommitTime    int64 `protobuf:"varint,13,opt,name=commit_time,json=commitTime,proto3" json:"commit_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2948,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2961,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -2923,6 +3041,20 @@ func (x *Reading) GetEarlierState() string {
 	return ""
 }
 
+func (x *Reading) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
+func (x *Reading) GetCommitTime() int64 {
+	if x != nil {
+		return x.CommitTime
+	}
+	return 0
+}
+
 // ReadingResult is what Spex has noticed about a step with a Reading.
 type ReadingResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2939,7 +3071,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3083,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3096,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3015,7 +3147,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3159,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3172,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Past) GetActions() []string {
@@ -3094,7 +3226,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3238,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3251,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3167,7 +3299,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3311,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3324,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3243,7 +3375,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3387,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3400,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3329,7 +3461,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +3473,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +3486,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3420,7 +3552,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3564,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3577,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3518,7 +3650,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3530,7 +3662,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3543,7 +3675,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3593,7 +3725,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3737,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3750,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -3656,7 +3788,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3668,7 +3800,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3681,7 +3813,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Grant) GetRole() Role {
@@ -3729,7 +3861,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3873,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3886,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -3851,7 +3983,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tKIND_NONE\x10\x01\x12\f\n" +
 	"\bKIND_ALL\x10\x02\x12\x11\n" +
 	"\rKIND_TERMINAL\x10\x03\x12\r\n" +
-	"\tKIND_LIST\x10\x04\"\xdb\a\n" +
+	"\tKIND_LIST\x10\x04\"\xc6\b\n" +
 	"\rSpecification\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -3871,7 +4003,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04data\x18\xf5\x03 \x03(\v2\x18.spex.types.v1.DataFieldR\x04data\x12*\n" +
 	"\x05rules\x18\xf6\x03 \x03(\v2\x13.spex.types.v1.RuleR\x05rules\x128\n" +
 	"\btimeouts\x18\xf7\x03 \x03(\v2\x1b.spex.types.v1.StateTimeoutR\btimeouts\x12*\n" +
-	"\x05stays\x18\xf8\x03 \x03(\v2\x13.spex.types.v1.StayR\x05stays\"8\n" +
+	"\x05stays\x18\xf8\x03 \x03(\v2\x13.spex.types.v1.StayR\x05stays\x12C\n" +
+	"\x0fclock_tolerance\x18\xbc\x05 \x01(\v2\x19.google.protobuf.DurationR\x0eclockTolerance\x12$\n" +
+	"\rarrival_order\x18\xbd\x05 \x01(\bR\farrivalOrder\"8\n" +
 	"\x04Stay\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\"L\n" +
@@ -3896,7 +4030,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xbb\x04\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xd6\x04\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -3915,7 +4049,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x0emissing_causes\x18\x0e \x03(\tR\rmissingCauses\x12 \n" +
 	"\vexplanation\x18\x0f \x01(\tR\vexplanation\x12\"\n" +
 	"\fspec_version\x18\x88\x04 \x01(\x04R\vspecVersion\x12$\n" +
-	"\rexisting_rows\x18\xec\x04 \x01(\bR\fexistingRows\"\xaa\x02\n" +
+	"\rexisting_rows\x18\xec\x04 \x01(\bR\fexistingRows\x12\x19\n" +
+	"\arevised\x18\xbc\x05 \x01(\bR\arevised\"\x97\x01\n" +
+	"\bRevision\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12 \n" +
+	"\vconformance\x18\x02 \x01(\tR\vconformance\x129\n" +
+	"\n" +
+	"transition\x18\x03 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\"\x86\x03\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +
@@ -3924,7 +4065,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\twithdrawn\x18\x04 \x01(\x04R\twithdrawn\x12\x1c\n" +
 	"\tunchecked\x18\x05 \x01(\x04R\tunchecked\x12J\n" +
 	"\x13last_violation_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastViolationTime\x12J\n" +
-	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\"\xb4\x01\n" +
+	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\x12)\n" +
+	"\x10passed_withdrawn\x18\b \x01(\x04R\x0fpassedWithdrawn\x12/\n" +
+	"\x13unchecked_withdrawn\x18\t \x01(\x04R\x12uncheckedWithdrawn\"\xb4\x01\n" +
 	"\x11SpecificationPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -3960,7 +4103,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xc6\x02\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\x83\x03\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -3975,7 +4118,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"sourceTime\x12\x18\n" +
 	"\aexisted\x18\n" +
 	" \x01(\bR\aexisted\x12#\n" +
-	"\rearlier_state\x18\v \x01(\tR\fearlierState\"\xa4\x01\n" +
+	"\rearlier_state\x18\v \x01(\tR\fearlierState\x12\x1a\n" +
+	"\bdatabase\x18\f \x01(\aR\bdatabase\x12\x1f\n" +
+	"\vcommit_time\x18\r \x01(\x03R\n" +
+	"commitTime\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
@@ -4143,13 +4289,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x13EFFECT_OUT_OF_ORDER\x10\b\x12\x17\n" +
 	"\x13EFFECT_MAYBE_ERASED\x10\t\x12\x19\n" +
 	"\x15EFFECT_MAYBE_REPEATED\x10\n" +
-	"*\x82\x01\n" +
+	"*\x9b\x01\n" +
 	"\bStepKind\x12\x19\n" +
 	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12STEP_KIND_INFERRED\x10\x01\x12\x15\n" +
 	"\x11STEP_KIND_ADOPTED\x10\x02\x12\x16\n" +
 	"\x12STEP_KIND_RESYNCED\x10\x03\x12\x14\n" +
-	"\x10STEP_KIND_MISSED\x10\x04*\xc3\x01\n" +
+	"\x10STEP_KIND_MISSED\x10\x04\x12\x17\n" +
+	"\x13STEP_KIND_SET_ASIDE\x10\x05*\xc3\x01\n" +
 	"\n" +
 	"LossReason\x12\x1b\n" +
 	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
@@ -4238,7 +4385,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4268,27 +4415,28 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Rule)(nil),                  // 25: spex.types.v1.Rule
 	(*Instruction)(nil),           // 26: spex.types.v1.Instruction
 	(*Finding)(nil),               // 27: spex.types.v1.Finding
-	(*RuleCounts)(nil),            // 28: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 29: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 30: spex.types.v1.Judgement
-	(*Origin)(nil),                // 31: spex.types.v1.Origin
-	(*Consequences)(nil),          // 32: spex.types.v1.Consequences
-	(*Position)(nil),              // 33: spex.types.v1.Position
-	(*Reading)(nil),               // 34: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 35: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 36: spex.types.v1.Past
-	(*PastStep)(nil),              // 37: spex.types.v1.PastStep
-	(*Once)(nil),                  // 38: spex.types.v1.Once
-	(*RunViolation)(nil),          // 39: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 40: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 41: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 42: spex.types.v1.Space
-	(*Memory)(nil),                // 43: spex.types.v1.Memory
-	(*Grant)(nil),                 // 44: spex.types.v1.Grant
-	(*Notifications)(nil),         // 45: spex.types.v1.Notifications
-	nil,                           // 46: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 47: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 48: google.protobuf.Timestamp
+	(*Revision)(nil),              // 28: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 29: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 30: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 31: spex.types.v1.Judgement
+	(*Origin)(nil),                // 32: spex.types.v1.Origin
+	(*Consequences)(nil),          // 33: spex.types.v1.Consequences
+	(*Position)(nil),              // 34: spex.types.v1.Position
+	(*Reading)(nil),               // 35: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 36: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 37: spex.types.v1.Past
+	(*PastStep)(nil),              // 38: spex.types.v1.PastStep
+	(*Once)(nil),                  // 39: spex.types.v1.Once
+	(*RunViolation)(nil),          // 40: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 41: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 42: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 43: spex.types.v1.Space
+	(*Memory)(nil),                // 44: spex.types.v1.Memory
+	(*Grant)(nil),                 // 45: spex.types.v1.Grant
+	(*Notifications)(nil),         // 46: spex.types.v1.Notifications
+	nil,                           // 47: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 48: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 49: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -4298,53 +4446,56 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	17, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	18, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	47, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	47, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	48, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	48, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	20, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	19, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	47, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	29, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	48, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	30, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	23, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	25, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	24, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	22, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	7,  // 19: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	47, // 20: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	26, // 21: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
-	7,  // 22: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	2,  // 23: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	47, // 24: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	48, // 25: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 26: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	48, // 27: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	48, // 28: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	18, // 29: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	22, // 30: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 31: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 32: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	18, // 33: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	18, // 34: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	33, // 35: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	37, // 36: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	46, // 37: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	48, // 38: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	12, // 39: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 40: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	18, // 41: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	13, // 42: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	14, // 43: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	15, // 44: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	16, // 45: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	48, // 46: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	48, // 47: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	48, // 48: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	48, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	7,  // 20: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
+	48, // 21: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	26, // 22: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	7,  // 23: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
+	2,  // 24: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	48, // 25: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	49, // 26: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 27: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	49, // 28: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	18, // 29: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	49, // 30: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	49, // 31: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	18, // 32: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	22, // 33: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 34: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 35: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	18, // 36: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	18, // 37: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	34, // 38: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	38, // 39: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	47, // 40: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	49, // 41: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	12, // 42: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 43: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	18, // 44: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	13, // 45: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	14, // 46: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	15, // 47: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	16, // 48: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	49, // 49: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	49, // 50: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	49, // 51: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -4358,7 +4509,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
