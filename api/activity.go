@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -25,7 +26,7 @@ func (c Counts) Add(list []*statev1.Tally) {
 			c[key] = t
 			continue
 		}
-		sum.Count += t.GetCount()
+		sum.Count, sum.Withdrawn = debt.Net(sum.Count+t.GetCount(), sum.Withdrawn+t.GetWithdrawn())
 		sum.FirstTime, sum.LastTime = min(sum.GetFirstTime(), t.GetFirstTime()), max(sum.GetLastTime(), t.GetLastTime())
 		sum.Minutes, sum.Hours = merge(sum.GetMinutes(), t.GetMinutes()), merge(sum.GetHours(), t.GetHours())
 		sum.Incomplete = sum.GetIncomplete() || t.GetIncomplete()

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
@@ -164,7 +166,11 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 			}
 		}
 	}
-	return list
+	return slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
+		d.Count, d.Withdrawn = debt.Net(d.Count, d.Withdrawn)
+		d.Consequences, d.WithdrawnConsequences = deviationsum.Less(d.Consequences, d.WithdrawnConsequences)
+		return d.Count == 0 && d.Consequences == nil
+	})
 }
 
 // SelectDeviations returns the deviations of an answer: in the order of the request, without those that it leaves

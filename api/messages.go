@@ -48,6 +48,7 @@ func Deviation(d fsm.DeviationView) *spexv1.DeviationInfo {
 		FirstInstance: d.First.ID, FirstTime: timestamppb.New(d.FirstAt), LastInstance: d.Last.ID, LastTime: timestamppb.New(d.LastAt),
 		FirstEventTime: timeOf(d.FirstEvent), LastEventTime: timeOf(d.LastEvent), Allowed: d.Allowed, RunViolation: d.RunViolation,
 		Conformance: d.Conformance, Consequences: d.Consequences, LastStoredTime: timeOf(d.LastStored),
+		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences,
 	}
 }
 

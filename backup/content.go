@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -281,15 +282,16 @@ func (v *version) deviate(d *statev1.DeviationRecord) {
 	if worse(d, old) {
 		sum.Verdict, sum.Reason, sum.Explanation, sum.Grade = d.GetVerdict(), d.GetReason(), d.GetExplanation(), d.GetGrade()
 	}
-	sum.Count += d.GetCount()
+	sum.Count, sum.Withdrawn = debt.Net(old.GetCount()+d.GetCount(), old.GetWithdrawn()+d.GetWithdrawn())
 	sum.Consequences, sum.RunViolation = deviationsum.Consequences(old.GetConsequences(), d.GetConsequences()), cmp.Or(old.GetRunViolation(), d.GetRunViolation())
+	sum.Consequences, sum.WithdrawnConsequences = deviationsum.Less(sum.Consequences, old.GetWithdrawnConsequences()+d.GetWithdrawnConsequences())
 	sum.Course = ledger.CourseOf(old.GetCourse()).Plus(ledger.CourseOf(d.GetCourse())).Flat()
 	sum.LastStoredTime = max(old.GetLastStoredTime(), d.GetLastStoredTime())
-	if cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()) < cmp.Or(old.GetFirstEventTime(), old.GetFirstTime()) {
+	if at := cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()); old.GetFirstTime() == 0 || at != 0 && at < cmp.Or(old.GetFirstEventTime(), old.GetFirstTime()) {
 		sum.First, sum.FirstTime, sum.FirstEventTime = d.GetFirst(), d.GetFirstTime(), d.GetFirstEventTime()
 	}
 	if cmp.Or(d.GetLastEventTime(), d.GetLastTime()) > cmp.Or(old.GetLastEventTime(), old.GetLastTime()) {
-		sum.Last, sum.LastTime, sum.LastEventTime = d.GetLast(), d.GetLastTime(), d.GetLastEventTime()
+		sum.Last, sum.LastTime, sum.LastEventTime, sum.Earlier = d.GetLast(), d.GetLastTime(), d.GetLastEventTime(), d.GetEarlier()
 	}
 	v.deviations[t] = sum
 }
@@ -411,8 +413,9 @@ func (c *content) count(r *statev1.TallyRecord) {
 			continue
 		}
 		old := sum.Tallies[at]
+		count, withdrawn := debt.Net(old.GetCount()+t.GetCount(), old.GetWithdrawn()+t.GetWithdrawn())
 		sum.Tallies[at] = &statev1.Tally{
-			Transition: t.GetTransition(), Count: old.GetCount() + t.GetCount(), FirstTime: min(old.GetFirstTime(), t.GetFirstTime()), LastTime: max(old.GetLastTime(), t.GetLastTime()),
+			Transition: t.GetTransition(), Count: count, Withdrawn: withdrawn, FirstTime: min(old.GetFirstTime(), t.GetFirstTime()), LastTime: max(old.GetLastTime(), t.GetLastTime()),
 			Minutes: merge(old.GetMinutes(), t.GetMinutes()), Hours: merge(old.GetHours(), t.GetHours()), Incomplete: old.GetIncomplete() || t.GetIncomplete(),
 		}
 	}

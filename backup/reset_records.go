@@ -23,9 +23,11 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"ModelEvent":        {"time", "first_time"},
 	"OverflowRecord":    {"last_stored_time"},
 	"PositionRecord":    {"time"},
-	"ReportRecord":      {"time"},
+	"RareEvidence":      {"revised_time"},
+	"ReportRecord":      {"time", "step_time"},
 	"ReviewRecord":      {"time"},
 	"SeenRecord":        {"at"},
+	"Sighting":          {"time"},
 	"SourceMemo":        {"time"},
 	"SpecVersionRecord": {"applied_at"},
 	"StepRecord":        {"time"},
@@ -51,6 +53,11 @@ func (t *timeReset) identifier(i *identifier, v *version) {
 	}
 	if state := i.head.GetRules(); state != nil && v != nil {
 		v.rules.ResetTime(state, t.now)
+	}
+	for _, saved := range i.head.GetOrder().GetSaved() {
+		if saved.Rules != nil && v != nil {
+			v.rules.ResetTime(saved.Rules, t.now)
+		}
 	}
 }
 

@@ -93,7 +93,8 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 				if w.reload(); !c.passes {
 					w.now = w.now.Add(c.arrives)
 				} else {
-					w.s.backlogs.note(w.s.record(Key{"default", "a"}).live, w.now.UnixNano()) // a snapshot does not have that
+					in := w.s.record(Key{"default", "a"}).live
+					w.s.backlogs.note(in, in.seq, w.now.UnixNano()) // a snapshot does not have that
 					w.lead(c.arrives)
 				}
 				w.stepAt("a", "lock", at.Add(c.closed-c.opened), false)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -142,7 +143,8 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 // causes describes the requests that a step follows from, as far as a shard knows them.
 type causes struct {
 	missing []string
-	// last is the highest sequence number among the steps of the requests that have arrived, 0 if none is known.
+	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
+	all  []uint64
 	last uint64
 	// gone is a request that belongs to an instance which no longer exists, empty if there is none.
 	gone string
@@ -196,10 +198,11 @@ func (s *Shard) findCauses(rec *record, after []string) (c causes) {
 		case id == spec.Initialisation && live != nil:
 		case id == spec.Initialisation:
 			c.missing = append(c.missing, id)
+		case found && live != nil && e.Incarnation == live.incarnation && live.wasElsewhere(e):
 		case found && live != nil && e.Incarnation == live.incarnation && e.Kind != requests.Delete:
-			c.last = max(c.last, e.Seq)
+			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
 		case live != nil && live.initRequest == id:
-			c.last = max(c.last, 1)
+			c.all, c.last = append(c.all, 1), max(c.last, 1)
 		case found && e.Effect == effectSkipped: // it has arrived, and belongs to no instance
 		case found, live == nil && s.forgotten(w, id):
 			c.gone = id
@@ -207,7 +210,16 @@ func (s *Shard) findCauses(rec *record, after []string) (c causes) {
 			c.missing = append(c.missing, id)
 		}
 	}
+	if len(c.all) > 1 {
+		c.last = cmp.Or(rec.live.history.latestOf(c.all), c.last)
+	}
 	return c
+}
+
+// wasElsewhere reports whether a request that stored no step found its instance in another state than that after the step which had
+// arrived last. That step is no cause then.
+func (in *instance) wasElsewhere(e requests.Request) bool {
+	return e.Kind == requests.Observe && in.history.has(e.Seq) && in.history.at(e.Seq).t.To != e.From
 }
 
 // heldBefore answers a request whose id is that of a held step.

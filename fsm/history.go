@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/spexio/spex/fsm/chunks"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -10,6 +12,8 @@ type history struct {
 	// first is the sequence number of the first kept step; the next step gets first + len().
 	first uint64
 	steps chunks.List[step]
+	// ownedFrom is 0 except in a replay, which changes the steps from this sequence number on in place.
+	ownedFrom uint64
 }
 
 func (h *history) len() int { return h.steps.Len() }
@@ -31,7 +35,66 @@ func (h *history) append(s step, limit int) {
 }
 
 // set replaces the step at a kept sequence number.
-func (h *history) set(seq uint64, s step) { h.steps.Set(int(seq-h.first), s) }
+func (h *history) set(seq uint64, s step) {
+	if h.ownedFrom != 0 && seq >= h.ownedFrom {
+		*h.at(seq) = s
+		return
+	}
+	h.steps.Set(int(seq-h.first), s)
+}
+
+// own makes a copy of a history independent of the original, from a kept sequence number on.
+func (h *history) own(seq uint64) {
+	h.steps.Own(int(seq - h.first))
+	h.ownedFrom = seq
+}
+
+// place returns the place of a kept step in the order in which the steps happened.
+func (h *history) place(seq uint64) uint64 { return seq + uint64(h.at(seq).shift) }
+
+// maxShift bounds how far the place of a step is from its sequence number. A replay may add a step before each of its steps.
+const maxShift = 2*MaxReplayed + 2
+
+// before returns the step that happened before a kept one, leaving out those that are set aside. It returns 0 if that is not kept.
+func (h *history) before(seq uint64) uint64 {
+	for place := h.place(seq) - 1; place > 0; place-- {
+		if seq = h.atPlace(place); seq == 0 || h.at(seq).kind != stepSetAside {
+			return seq
+		}
+	}
+	return 0
+}
+
+// atPlace returns the step at a place, or 0 if it is not kept.
+func (h *history) atPlace(place uint64) uint64 {
+	for d := range uint64(min(h.len(), maxShift) + 1) {
+		for _, seq := range [...]uint64{place + d, place - d} {
+			if h.has(seq) && h.place(seq) == place {
+				return seq
+			}
+		}
+	}
+	return 0
+}
+
+// upTo returns up to limit steps in the order in which they happened, of which seq is the last. None is missing between them.
+func (h *history) upTo(seq uint64, limit int) (list []uint64) {
+	for ; h.has(seq) && len(list) < limit; seq = h.before(seq) {
+		list = append(list, seq)
+	}
+	slices.Reverse(list)
+	return list
+}
+
+// latestOf returns the one of some steps that happened last, or 0. It leaves out those that are not kept, or have no place yet.
+func (h *history) latestOf(seqs []uint64) (latest uint64) {
+	for _, seq := range seqs {
+		if h.has(seq) && h.at(seq).shift != unplaced && (latest == 0 || h.place(seq) > h.place(latest)) {
+			latest = seq
+		}
+	}
+	return latest
+}
 
 // leftModel reports whether a step of the instance, up to seq, was not in the model. If all steps were in the model,
 // the model itself allows what the specification forbids, and a person has answered for it.

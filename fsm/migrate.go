@@ -189,7 +189,7 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		in.worst = worst
 	}
 	next.setEarlier(from.endEra(rec))
-	next.spec, in.spec, in.trail = to.key, to.key, nil
+	next.spec, in.spec, in.trail, in.saved = to.key, to.key, nil, nil
 	if old.trail != nil && to.frontiers != nil && !s.looksUp(to) {
 		in.trail = s.followHistory(to, in, false)
 		s.migrationWork += in.history.len()
@@ -198,11 +198,17 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if s.level >= feature.Past {
 		unrecorded = to.unrecorded(in)
 	}
+	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
+	steps, first := in.history.upTo(in.latest(), in.history.len()), uint64(2)
+	if len(steps) > 0 && steps[0] == 1 {
+		first = 1
+	}
 	m := change.Migrate(rules.Past{
-		State: old.rules, Version: from.key.Version, First: in.history.first, Last: in.seq, Now: old.clock(now),
+		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
 		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
-		Step: func(seq uint64) *rules.Step {
+		Step: func(n uint64) *rules.Step {
+			seq := steps[n-first]
 			st := in.history.at(seq)
 			return new(s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time}))
 		},
@@ -212,11 +218,11 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if in.timedOut = 0; s.level >= feature.EventTime {
 		s.beginIdle(to, in)
 	}
-	if _, over := s.pastDeadline(timeoutDeadline, in, now); over || old.timedOut == in.seq && s.sameIdle(from, to, in) {
-		in.timedOut = in.seq
+	if _, over := s.pastDeadline(timeoutDeadline, in, now); over || old.timedOut == in.latest() && s.sameIdle(from, to, in) {
+		in.timedOut = in.latest()
 	}
 	s.put(next)
-	return m.Unchecked, m.Overdue || in.timedOut > old.timedOut
+	return m.Unchecked, m.Overdue || in.timedOut != 0 && in.timedOut != old.timedOut
 }
 
 // unseenBy returns rules.Past.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.

@@ -10,7 +10,7 @@ import (
 // Overdue reports whether a step has not come whose deadline has passed, by a rule or by a timeout.
 func (v *InstanceView) Overdue() bool { return v.TimedOut || anyOverdue(v.rules) }
 
-func (in *instance) overdue() bool { return in.timedOut == in.seq || anyOverdue(in.rules) }
+func (in *instance) overdue() bool { return in.timedOut == in.latest() || anyOverdue(in.rules) }
 
 // hasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
 func (in *instance) hasFindings() bool {

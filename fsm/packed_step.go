@@ -24,6 +24,16 @@ const (
 	stepFlagBits = iota
 )
 
+// kindWithEvidence is added to the kind of a packed step if its evidence and its shift follow its transition.
+const kindWithEvidence = 1 << 3
+
+// Flags of packed evidence; its own flags lie above them.
+const (
+	evidenceOtherSource = 1 << iota
+	evidenceRest
+	evidenceFlagBits = iota
+)
+
 // Forms of a packed transition.
 const (
 	transitionSpelled = iota
@@ -45,12 +55,17 @@ func flagIf(set bool, flag uint64) uint64 {
 }
 
 // packStep packs a step of a history. before is the step before it, or has only a time.
-func packStep(b []byte, h *history, st, before *step) []byte {
-	verdict := uint64(uint32(st.verdict))
-	b = binary.AppendUvarint(b, (verdict&1|uint64(st.kind)<<1|verdict>>1<<9)<<stepFlagBits|
+func packStep(b []byte, h *history, seq uint64, before *step) []byte {
+	st := h.at(seq)
+	hasEvidence := st.evidence != evidence{} || st.shift != 0
+	verdict, kind := uint64(uint32(st.verdict)), uint64(st.kind)|flagIf(hasEvidence, kindWithEvidence)
+	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
 		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
 		flagIf(st.data != "", stepData)|flagIf(st.findings != nil, stepFindings))
 	b = packTransition(b, st.t, before.t)
+	if hasEvidence {
+		b = packEvidence(b, st, before)
+	}
 	b = binary.AppendVarint(b, st.time-before.time)
 	if st.eventTime != 0 {
 		b = binary.AppendVarint(b, st.eventTime-st.time)
@@ -66,7 +81,7 @@ func packStep(b []byte, h *history, st, before *step) []byte {
 	}
 	if o := st.origin; o != nil {
 		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|flagIf(o.GetDeviates(), originDeviates))
-		if o.GetSeq() < h.first { // else the history has its transition
+		if o.GetSeq() < h.first || o.GetSeq() >= seq { // else an earlier step has its transition
 			b = packTransition(b, new(transitionOf(o.GetTransition())), nil)
 		}
 	}
@@ -77,8 +92,12 @@ func packStep(b []byte, h *history, st, before *step) []byte {
 func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 	flags := u.uvarint()
 	above := flags >> stepFlagBits
-	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above >> 1), timedOut: flags&stepTimedOut != 0}
-	st.t, st.time = p.unpackTransition(u, before.t), before.time+u.varint()
+	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above>>1) &^ kindWithEvidence, timedOut: flags&stepTimedOut != 0}
+	st.t = p.unpackTransition(u, before.t)
+	if above>>1&kindWithEvidence != 0 {
+		unpackEvidence(u, &st, before)
+	}
+	st.time = before.time + u.varint()
 	if flags&stepEventTime != 0 {
 		st.eventTime = st.time + u.varint()
 	}
@@ -94,13 +113,46 @@ func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 	if flags&stepOrigin != 0 {
 		v := u.uvarint()
 		st.origin = &typesv1.Origin{Seq: v >> originFlagBits, Deviates: v&originDeviates != 0}
-		if seq := st.origin.Seq; seq < h.first {
+		if seq := st.origin.Seq; !h.has(seq) {
 			st.origin.Transition = transitionProto(*p.unpackTransition(u, nil))
 		} else {
 			st.origin.Transition = transitionProto(*h.at(seq).t)
 		}
 	}
 	return st
+}
+
+// packEvidence leaves out the source if it is that of the step before.
+func packEvidence(b []byte, st, before *step) []byte {
+	otherSource, rest := st.source != before.source || st.database != before.database, st.shift != 0 || st.rare != nil
+	b = binary.AppendUvarint(b, uint64(st.flags)<<evidenceFlagBits|flagIf(otherSource, evidenceOtherSource)|flagIf(rest, evidenceRest))
+	if otherSource {
+		b = binary.AppendUvarint(b, uint64(st.database)<<32|uint64(st.source))
+	}
+	if rest {
+		b = binary.AppendVarint(b, int64(st.shift)<<1|int64(flagIf(st.rare != nil, 1)))
+	}
+	if st.rare != nil {
+		b = packMessage(b, st.rare)
+	}
+	return b
+}
+
+func unpackEvidence(u *unpacker, st, before *step) {
+	flags := u.uvarint()
+	st.flags, st.source, st.database = evidenceFlags(flags>>evidenceFlagBits), before.source, before.database
+	if flags&evidenceOtherSource != 0 {
+		both := u.uvarint()
+		st.source, st.database = uint32(both), uint16(both>>32)
+	}
+	if flags&evidenceRest == 0 {
+		return
+	}
+	rest := u.varint()
+	st.shift = int16(rest >> 1)
+	if rest&1 != 0 {
+		st.rare = unpackMessage(u, &statev1.RareEvidence{})
+	}
 }
 
 func packTransition(b []byte, t, before *model.Transition) []byte {

@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A history only grows at its end. A record that belongs before that is dropped, and counted: judged in the present state, it would
-// deviate falsely, or move its instance back.
+// A record that is late and cannot take its place is dropped, and counted: judged in the present state, it would deviate falsely,
+// or move its instance back.
 
 // latest returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
 func (r *record) latest(source string) (at int64) {
@@ -24,8 +24,8 @@ func (r *record) latest(source string) (at int64) {
 			at = p.eventTime
 		}
 	}
-	if in := r.live; in != nil && in.history.has(in.seq) {
-		last := in.history.at(in.seq)
+	if in := r.live; in != nil && in.history.has(in.latest()) {
+		last := in.history.at(in.latest())
 		at = max(at, min(last.eventTime, last.time))
 	}
 	return at
@@ -63,8 +63,9 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
-// overtaken drops a step whose number its identifier has passed over, and reports whether it is one. The record then counts as read.
-func (s *Shard) overtaken(rec *record, o *statev1.Observation) bool {
+// overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
+// if it is dropped.
+func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
 	}
@@ -77,7 +78,10 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation) bool {
 		return false
 	}
 	s.editPosition(rec, i, func(read *statev1.ReadRecord) {
-		if read.OutOfOrder++; o.GetReading().GetLast() {
+		if dropped {
+			read.OutOfOrder++
+		}
+		if o.GetReading().GetLast() {
 			read.Holes = fillHole(read.Holes, hole, major)
 		}
 	})

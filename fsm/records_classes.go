@@ -59,7 +59,7 @@ func (r *record) filing(class uint32) filing {
 	if due, ok := rules.Next(in.rules); ok {
 		f.due = due
 	}
-	if due := in.rules.GetIdleDue(); due != 0 && in.timedOut != in.seq {
+	if due := in.rules.GetIdleDue(); due != 0 && in.timedOut != in.latest() {
 		f.due = min(f.due, due)
 	}
 	return f

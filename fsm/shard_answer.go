@@ -61,6 +61,9 @@ func (s *Shard) seenBefore(rec *record, id string, kind requests.Kind, body requ
 		return Result{}, false
 	}
 	e, ok := rec.window.Find(id)
+	if e.Kind == requests.Observe && e.Effect == effectOutOfOrder && kind == requests.Step { // it was too late to take its place
+		kind = requests.Observe
+	}
 	switch {
 	case ok && (e.Kind != kind || !body.Is(e.Hash)):
 		return reused(id), true
@@ -160,6 +163,8 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 		st := inst.history.at(e.Seq)
 		sp.addFindings(&res.Outcome, st, rec.key.ID, all)
 		e.Broken = e.Broken || st.broken()
+		res.Late = st.late()
+		res.Revisable = res.Conformance == conformance.Forbidden && st.is(movable) && e.Seq > 1
 	}
 	if e.Broken {
 		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())

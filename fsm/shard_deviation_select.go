@@ -61,6 +61,9 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selected, cut boo
 		version := new(*p)
 		kept = slices.Grow(kept, p.deviations.Len())
 		p.deviations.Scan(func(d *deviation) bool {
+			if d.empty() {
+				return true
+			}
 			if sel.Wants == nil || sel.Wants(p.key, d.t) {
 				kept = append(kept, selected{deviation: d, version: version})
 			} else {

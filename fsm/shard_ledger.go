@@ -29,7 +29,10 @@ func (p *specState) retireInto(l ledger.Ledger) {
 		return ledger.Key{Namespace: p.key.Namespace, Spec: p.key.Name, Kind: ledger.Step, Transition: t}
 	}
 	p.deviations.Scan(func(d *deviation) bool {
-		if c := p.listedAs(d); c != conformance.New {
+		if d.withdrawn > 0 {
+			l.Add(ledger.Entry{Key: key(d.t), Withdrawn: d.withdrawn})
+		}
+		if c := p.listedAs(d); c != conformance.New && d.count+d.consequences > 0 {
 			first := &statev1.ReportRecord{Spec: p.key.Proto(), Step: d.first.Proto(), Time: d.firstAt, EventTime: d.firstEvent}
 			last := &statev1.ReportRecord{
 				Spec: first.Spec, Step: d.last.Proto(), Time: d.lastAt, EventTime: d.lastEvent, Judgement: &typesv1.Judgement{Explanation: d.explanation},

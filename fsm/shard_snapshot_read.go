@@ -110,6 +110,8 @@ func (b *shardRestore) flush() error {
 		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.key.ID)
 	case in.history.first == 0 || in.history.len() == 0 && in.seq != 1 || in.history.first+uint64(in.history.len())-1 != in.seq:
 		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.key.ID, in.seq)
+	case !in.wellPlaced():
+		return fmt.Errorf("the steps of the instance %q do not have one place each", r.key.ID)
 	}
 	if b.merge {
 		if b.checkOwned(r.key) != nil {
@@ -287,7 +289,7 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
 		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
 		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
-		course: ledger.CourseOf(d.GetCourse()),
+		course: ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreWitnesses(d.GetEarlier()),
 	}
 }
 
@@ -314,7 +316,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 			incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Memory{Record: r.GetRows()},
+			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())
@@ -330,7 +332,7 @@ func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
 	in.history.steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
 		next := restoreStep(st, spec.shared(transitionOf(st.GetTransition())))
-		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) {
+		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) && !next.is(movable) {
 			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.key.ID, seq)
 		}
 		in.history.append(next, in.history.len()+1)

@@ -3,6 +3,8 @@ package fsm
 import (
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -20,7 +22,10 @@ type step struct {
 	t    *model.Transition
 	time int64
 	given
+	evidence
 	verdict typesv1.Verdict
+	// shift is the place of the step in the order in which the steps happened, less its sequence number.
+	shift int16
 	// timedOut is set once the next step has not come in time.
 	timedOut bool
 	kind     stepKind
@@ -58,6 +63,7 @@ func (st *step) record() *statev1.StepRecord {
 	return &statev1.StepRecord{
 		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
 		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind),
+		Evidence: uint32(st.flags), Source: st.source, Database: uint32(st.database), Shift: int32(st.shift), Rare: st.rare,
 	}
 }
 
@@ -65,6 +71,7 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
 	return step{
 		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData())},
 		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
+		evidence: evidence{rare: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: evidenceFlags(r.GetEvidence())}, shift: int16(r.GetShift()),
 	}
 }
 
@@ -86,6 +93,12 @@ type StepView struct {
 	RunViolation *typesv1.RunViolation
 	// Allowed is set when the model did not know the step, but the specification allows it.
 	Allowed bool
+	// Place is that of the step in the order in which the steps happened. Seq is the order in which they arrived.
+	Place uint64
+	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
+	Late, ToldTwice bool
+	// Revision is nil unless the step was judged again, with another result.
+	Revision *typesv1.Revision
 }
 
 // Step returns the step with the sequence number, if it is kept.
@@ -100,8 +113,19 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	p.addFindings(&s.Outcome, st, v.Key.ID, v.eras)
 	s.RunViolation, s.Allowed = p.message(run.provedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
+	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
+	if r := st.rare; r.GetRevisedTime() != 0 {
+		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition}
+	}
 	return s, true
 }
+
+// late reports whether a step arrived after one that is taken to have happened later.
+func (st *step) late() bool { return st.is(arrivedLate) && !st.asArrived() }
+
+// InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
+// If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
+func (v *InstanceView) InOrder() []uint64 { return v.history.upTo(v.latest, v.history.len()) }
 
 // HeldView is a step that is stored and waits for the steps that it follows from.
 type HeldView struct {

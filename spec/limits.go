@@ -61,6 +61,9 @@ const (
 	// DefaultCauseTimeout is how long a step waits for the steps that it follows from, if the
 	// specification has no cause_timeout.
 	DefaultCauseTimeout = 10 * time.Minute
+	// DefaultClockTolerance is how far the clocks of the programs that report one instance may differ, if the
+	// specification has no clock_tolerance.
+	DefaultClockTolerance = time.Second
 	// MaxCauseTimeout bounds the cause_timeout of a specification.
 	MaxCauseTimeout = 365 * 24 * time.Hour
 	// MaxHistoryLimit bounds the history limit that a specification may ask for.

@@ -30,7 +30,7 @@ func (c *List[T]) Len() int { return len(c.full)*chunkLen + len(c.tail) - c.skip
 // Room returns for how many elements the list has memory.
 func (c *List[T]) Room() int { return len(c.full)*chunkLen + cap(c.tail) }
 
-// At returns the element at an index below Len. The caller must not change the element.
+// At returns the element at an index below Len. The caller must not change the element, unless it has called Own for it.
 func (c *List[T]) At(i int) *T {
 	i += c.skip
 	if n := i / chunkLen; n < len(c.full) {
@@ -79,6 +79,16 @@ func (c *List[T]) Set(i int, v T) {
 	c.full = slices.Clone(c.full)
 	c.full[n] = slices.Clone(c.full[n])
 	c.full[n][i%chunkLen] = v
+}
+
+// Own copies the elements from an index on, so that the caller may change them in place until it shares the value. It may then
+// append to this value beside the one that it is a copy of.
+func (c *List[T]) Own(i int) {
+	c.full = slices.Clone(c.full)
+	for n := (i + c.skip) / chunkLen; n < len(c.full); n++ {
+		c.full[n] = slices.Clone(c.full[n])
+	}
+	c.tail = append(make([]T, 0, min(len(c.tail)+usualLen/2, chunkLen)), c.tail...)
 }
 
 // Backward iterates over the elements from the last to the first.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -40,12 +41,14 @@ type counts struct {
 	kept int
 }
 
-// tally counts one transition. Its series change only by appending at the end and cutting at the
+// tally counts one transition. Its series are copied for any change but appending at the end and cutting at the
 // front, so that an earlier copy of the tally stays as it is.
 type tally struct {
 	count          uint64
 	first, last    int64
 	minutes, hours series
+	// withdrawn is the debt of the shard; see package debt.
+	withdrawn uint64
 	// incomplete is set once a minute or hour was dropped because of maxFrequencies.
 	incomplete bool
 }
@@ -101,6 +104,54 @@ func (c Counts) Add(spec Spec, version uint64, t model.Transition, now int64) {
 	minute := now / int64(time.Minute)
 	all.mark(one, &one.minutes, minute, minutesKept)
 	all.mark(one, &one.hours, minute/60, hoursKept)
+}
+
+// Withdraw takes back a step that was counted at a time, or later.
+func (c Counts) Withdraw(spec Spec, version uint64, t model.Transition, at int64) {
+	all := c[spec]
+	if all == nil || version < all.first {
+		return
+	}
+	one := all.of[t]
+	if one == nil {
+		if len(all.of) == maxTransitions {
+			return
+		}
+		one = &tally{first: at, last: at}
+		all.of[t] = one
+	}
+	one.count, one.withdrawn = debt.Net(one.count, one.withdrawn+1)
+	minute := at / int64(time.Minute)
+	all.unmark(&one.minutes, minute)
+	all.unmark(&one.hours, minute/60)
+	if one.count+one.withdrawn == 0 {
+		all.kept -= len(one.minutes.past) + len(one.hours.past)
+		delete(all.of, t)
+	}
+}
+
+// unmark lowers the first frequency from a minute or hour on.
+func (a *counts) unmark(s *series, at int64) {
+	from := uint32(max(at, 0))
+	if s.now.count == 0 || s.now.at < from {
+		return
+	}
+	if i := len(s.past); i > 0 && s.past[i-1].at >= from {
+		for i > 0 && s.past[i-1].at >= from {
+			i--
+		}
+		s.past = slices.Clone(s.past)
+		if s.past[i].count--; s.past[i].count == 0 {
+			s.past = slices.Delete(s.past, i, i+1)
+			a.kept--
+		}
+		return
+	}
+	if s.now.count--; s.now.count == 0 && len(s.past) > 0 {
+		last := len(s.past) - 1
+		s.now, s.past = s.past[last], s.past[:last:last]
+		a.kept--
+	}
 }
 
 func (a *counts) mark(t *tally, s *series, at int64, keep uint32) {
@@ -199,7 +250,7 @@ func (a *counts) sorted(add func(*statev1.Tally, *tally)) []*statev1.Tally {
 		one := a.of[t]
 		list[i] = &statev1.Tally{
 			Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To},
-			Count:      one.count, FirstTime: one.first, LastTime: one.last, Incomplete: one.incomplete,
+			Count:      one.count, FirstTime: one.first, LastTime: one.last, Incomplete: one.incomplete, Withdrawn: one.withdrawn,
 		}
 		add(list[i], one)
 	}
@@ -262,7 +313,7 @@ func (c Counts) Restore(r *statev1.TallyRecord) {
 	}
 	for _, m := range r.GetTallies() {
 		one := &tally{
-			count: m.GetCount(), first: m.GetFirstTime(), last: m.GetLastTime(), incomplete: m.GetIncomplete(),
+			count: m.GetCount(), first: m.GetFirstTime(), last: m.GetLastTime(), incomplete: m.GetIncomplete(), withdrawn: m.GetWithdrawn(),
 			minutes: seriesOf(m.GetMinutes()), hours: seriesOf(m.GetHours()),
 		}
 		all.kept += len(one.minutes.past) + len(one.hours.past)

@@ -4,6 +4,7 @@ package deviationsum
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -44,4 +45,16 @@ func Overflow(a, b *statev1.OverflowRecord) *statev1.OverflowRecord {
 		Steps: a.GetSteps() + b.GetSteps(), ForbiddenSteps: a.GetForbiddenSteps() + b.GetForbiddenSteps(),
 		UnclearSteps: a.GetUnclearSteps() + b.GetUnclearSteps(), LastStoredTime: max(a.GetLastStoredTime(), b.GetLastStoredTime()),
 	}
+}
+
+// Less returns consequences less those that were withdrawn, or nil if none are left, and what is left of that debt.
+func Less(c *typesv1.Consequences, withdrawn uint64) (_ *typesv1.Consequences, owed uint64) {
+	if withdrawn == 0 {
+		return c, 0
+	}
+	left, owed := debt.Net(c.GetCount(), withdrawn)
+	if left == 0 {
+		return nil, owed
+	}
+	return &typesv1.Consequences{Count: left, Examples: c.GetExamples()}, owed
 }

@@ -31,3 +31,7 @@ func (l Ledger) Mend(k Key, steps uint64) {
 		l.Add(Entry{Key: k, Withdrawn: steps})
 	}
 }
+
+// OrderUnknownKey returns the key of the instances of a specification that are not checked, since the order of their steps is
+// unknown. Drop counts them, and Mend those whose order has become known. Its reason is no typesv1.Effect.
+func OrderUnknownKey(namespace, spec string) Key { return DroppedKey(namespace, spec, -1) }

@@ -5,12 +5,15 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/debt"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Count adds a finding to the counts of its rule.
 func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
 	switch {
+	case f.Withdrawn && f.Kind == Unchecked:
+		c.Unchecked, c.UncheckedWithdrawn = debt.Net(c.Unchecked, c.UncheckedWithdrawn+1)
 	case f.Withdrawn:
 		c.Withdrawn++
 	case f.Kind == Unchecked:
@@ -30,11 +33,17 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 		}
 		return a
 	}
-	return &typesv1.RuleCounts{
+	sum := &typesv1.RuleCounts{
 		Passed: a.GetPassed() + b.GetPassed(), Broken: a.GetBroken() + b.GetBroken(), Overdue: a.GetOverdue() + b.GetOverdue(),
 		Withdrawn: a.GetWithdrawn() + b.GetWithdrawn(), Unchecked: a.GetUnchecked() + b.GetUnchecked(),
 		LastViolationTime: later(a.GetLastViolationTime(), b.GetLastViolationTime()), LastUncheckedTime: later(a.GetLastUncheckedTime(), b.GetLastUncheckedTime()),
+		PassedWithdrawn: a.GetPassedWithdrawn() + b.GetPassedWithdrawn(), UncheckedWithdrawn: a.GetUncheckedWithdrawn() + b.GetUncheckedWithdrawn(),
 	}
+	if a != nil && b != nil { // a copy of one shard's counts stays as it is
+		sum.Passed, sum.PassedWithdrawn = debt.Net(sum.Passed, sum.PassedWithdrawn)
+		sum.Unchecked, sum.UncheckedWithdrawn = debt.Net(sum.Unchecked, sum.UncheckedWithdrawn)
+	}
+	return sum
 }
 
 // SumAll is Sum for the counts of all rules of a version.

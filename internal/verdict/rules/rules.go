@@ -132,6 +132,8 @@ type Step struct {
 	ByEvents, Sourced, WentLive bool
 	// PastFollows is set if TakePast comes after a Gap. Only the totals of the actions in the gap become unknown then.
 	PastFollows bool
+	// Alongside, if not nil, returns the earlier steps of the same transaction that may as well have come after this one.
+	Alongside func() []Step
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
 }
@@ -251,6 +253,7 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 			c.uncheck(u.rule, why)
 		}
 	}
+	c.meetAlongside()
 	if c.timeState(); !st.Sourced || c.state.EventClock {
 		c.expire(c.clock(c.state.EventClock))
 	}

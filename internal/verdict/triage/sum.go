@@ -13,6 +13,7 @@ import (
 func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	into.Count, into.Withdrawn = into.Count+d.GetCount(), into.Withdrawn+d.GetWithdrawn()
 	into.Consequences = deviationsum.Consequences(into.GetConsequences(), d.GetConsequences())
+	into.WithdrawnConsequences += d.GetWithdrawnConsequences()
 	if nanos(d.GetLastStoredTime()) > nanos(into.GetLastStoredTime()) {
 		into.LastStoredTime = d.GetLastStoredTime()
 	}

@@ -1,0 +1,338 @@
+package fsm
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/debt"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// adopt makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
+// addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
+func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
+	a := adopter{judge: &s.judge, revision: v, key: rec.key, was: rec.live, now: v.best.rec.live}
+	for _, e := range v.best.events {
+		a.withdrawStep(e.bridge)
+		a.withdrawStep(e.seq)
+	}
+	a.withdrawFindings()
+	for _, e := range v.best.events {
+		a.countStep(e.bridge)
+		a.countStep(e.seq)
+	}
+	a.countFindings()
+	a.countPassed()
+	for seq := v.base.Seq + 1; seq <= a.now.seq; seq++ {
+		a.compareTimeouts(seq)
+		a.noteRevision(seq)
+	}
+	a.compareTimeouts(v.base.LastSeq)
+	a.reportRun()
+	a.countUnknownOrder()
+
+	for _, d := range a.now.rules.GetDeadlines() {
+		if old := overdueLike(a.was.rules, d); old != nil && d.Overdue {
+			d.ReportedBy = old.ReportedBy
+		}
+	}
+	h := &a.now.history
+	h.ownedFrom = 0
+	s.beginIdle(v.p, a.now)
+	rec.window.Revise(rec.incarnation, h.at(v.base.Seq+1).time, func(e *requests.Request) {
+		if e.Seq <= v.base.Seq || !h.has(e.Seq) {
+			return
+		}
+		st := h.at(e.Seq)
+		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq)
+		if e.Kind == requests.Step {
+			e.From = st.t.From
+		}
+	})
+	*rec.live = *a.now
+	slices.Sort(a.withdrawn)
+	return slices.Compact(a.withdrawn)
+}
+
+// adopter counts the differences between an instance as it was and as it is now.
+type adopter struct {
+	*judge
+	*revision
+	key      Key
+	was, now *instance
+	// withdrawn has the steps of which a finding was withdrawn.
+	withdrawn []uint64
+}
+
+// sameRuling reports whether two steps count for the same transition, or the same deviation.
+func (p *specState) sameRuling(a, b *step) bool {
+	switch {
+	case a.kind == stepSetAside || b.kind == stepSetAside:
+		return a.kind == b.kind
+	case *a.t != *b.t, a.kind.afterGap() != b.kind.afterGap(), a.judgement.GetCauseState() != b.judgement.GetCauseState():
+		return false
+	case p.accepted.Has(*a.t): // the step may have been a deviation until then
+		return true
+	case a.origin.GetDeviates() != b.origin.GetDeviates():
+		return false
+	}
+	sameOrigin := !a.origin.GetDeviates() || transitionOf(a.origin.GetTransition()) == transitionOf(b.origin.GetTransition())
+	return sameOrigin && a.judgement.GetReason() == b.judgement.GetReason()
+}
+
+// unchanged reports whether a step was there before, with the same ruling.
+func (a *adopter) unchanged(seq uint64) bool {
+	return a.was.history.has(seq) && a.p.sameRuling(a.was.history.at(seq), a.now.history.at(seq))
+}
+
+// tallied reports whether a step counts for its transition in the tallies.
+func (st *step) tallied() bool {
+	return st.kind != stepSetAside && !st.kind.afterGap() && (st.verdict == typesv1.Verdict_VERDICT_OK || st.judgement.GetCauseSeq() != 0)
+}
+
+// judgedOccurrence is occurrenceAt with the transition that the verdict is about.
+func (a *adopter) judgedOccurrence(in *instance, seq uint64) occurrence {
+	o := a.occurrenceAt(a.p, a.key, in, seq)
+	if o.judgement.GetCauseSeq() != 0 {
+		o.t = a.p.ledFrom(o.judgement.GetCauseState(), o.t)
+	}
+	return o
+}
+
+// withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
+func (a *adopter) withdrawStep(seq uint64) {
+	if !a.was.history.has(seq) || a.unchanged(seq) {
+		return
+	}
+	st := a.was.history.at(seq)
+	if st.tallied() {
+		a.untally(a.p, *st.t, st.time)
+	}
+	if st.verdict == typesv1.Verdict_VERDICT_OK {
+		return
+	}
+	o, version := a.judgedOccurrence(a.was, seq), a.p.key
+	version.Version = st.judgement.GetSpecVersion()
+	a.withdrawDeviation(version, o)
+	if a.p.forbids(st) {
+		a.activityOf(a.p.key).WithdrawnSteps++
+	}
+	a.withdrawn = append(a.withdrawn, seq)
+	a.reports.Add(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.ref.Proto(), State: a.now.state, Transition: transitionProto(o.t),
+		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: st.time,
+		Finding: &typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: st.t.Action, Withdrawn: true, Revised: true},
+	}, a.entry.now)
+}
+
+// countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
+func (a *adopter) countStep(seq uint64) {
+	if seq == 0 || a.unchanged(seq) {
+		return
+	}
+	st, isNew := a.now.history.at(seq), !a.was.history.has(seq)
+	if st.tallied() && a.p.find(*st.t) != nil {
+		a.tally(a.p.key, *st.t)
+	} else if st.tallied() {
+		path, _ := a.p.table().Find(*st.t)
+		a.takePath(a.p, path)
+	}
+	if st.verdict != typesv1.Verdict_VERDICT_OK {
+		a.deviate(a.p, a.now, a.judgedOccurrence(a.now, seq))
+	} else if isNew && st.kind != stepSetAside {
+		a.noteConformance(a.p, a.now, seq, conformance.OK)
+	}
+	if isNew && slices.Contains(a.best.impossible, seq) {
+		a.countImpossible(a.key, a.now, seq)
+	}
+}
+
+// differences calls visit once for each finding that the two replays have not found equally often.
+func (a *adopter) differences(visit func(f noted, more bool)) {
+	all := slices.Concat(a.best.findings, a.old.findings)
+	for i, f := range all {
+		same := func(o noted) bool { return o.fault == f.fault && o.silent == f.silent }
+		if more := a.best.net(f.fault, f.silent) - a.old.net(f.fault, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
+			visit(f, more > 0)
+		}
+	}
+}
+
+// withdrawFindings takes back what rules have found only in the old order.
+func (a *adopter) withdrawFindings() {
+	a.differences(func(n noted, more bool) {
+		if more {
+			return
+		}
+		f := n.Finding
+		if a.was.history.has(f.Seq) { // the stored one knows its version
+			stored := a.was.history.at(f.Seq).findings.List()
+			if i := slices.IndexFunc(stored, func(o *typesv1.Finding) bool { return faultOf(o) == n.fault }); i >= 0 {
+				f = stored[i]
+			}
+		}
+		f = proto.CloneOf(f)
+		f.Withdrawn, f.Revised = true, true
+		a.takeFinding(a.versionOf(f), a.key, a.was, f, n.silent)
+		if f.Kind != rules.Unchecked {
+			a.withdrawn = append(a.withdrawn, f.Seq)
+		}
+		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
+			a.keepWithdrawn(f)
+		}
+	})
+}
+
+// versionOf returns the version that has counted a stored finding.
+func (a *adopter) versionOf(f *typesv1.Finding) *specState {
+	all := a.erasOf(a.old.rec)
+	if f.SpecVersion != 0 {
+		return all.version(f.SpecVersion, a.p)
+	}
+	p, _ := all.at(f.Seq, a.p, nil)
+	return p
+}
+
+// keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
+func (a *adopter) keepWithdrawn(f *typesv1.Finding) {
+	if !a.now.history.has(f.Seq) {
+		return
+	}
+	st := a.now.history.at(f.Seq)
+	other := func(o *typesv1.Finding) bool {
+		return o.Kind == f.Kind && o.Rule == f.Rule && (f.Seq > a.base.Seq || faultOf(o) != faultOf(f))
+	}
+	if !slices.ContainsFunc(st.findings.List(), other) && !(f.Kind == rules.Timeout && st.idled()) {
+		a.now.keep(f)
+	}
+}
+
+// countFindings counts and reports what rules have found only in the new order.
+func (a *adopter) countFindings() {
+	a.differences(func(n noted, more bool) {
+		if !more {
+			return
+		}
+		f := proto.CloneOf(n.Finding)
+		f.Withdrawn = false
+		a.now.keep(f)
+		a.takeFinding(a.p, a.key, a.now, f, n.silent)
+	})
+}
+
+// countPassed corrects how often each rule was fulfilled.
+func (a *adopter) countPassed() {
+	var more [64]int
+	add := func(r *replay, sign int) {
+		for _, passed := range r.passed {
+			for ; passed != 0; passed &= passed - 1 {
+				more[bits.TrailingZeros64(passed)] += sign
+			}
+		}
+	}
+	add(a.best, 1)
+	add(a.old, -1)
+	for i, c := range a.p.ruleCounts {
+		if more[i] > 0 {
+			c.Passed += uint64(more[i])
+			a.ruleActivityOf(a.p.key, a.p.definition.Rules[i].Name).Passed += uint64(more[i])
+		} else if more[i] < 0 {
+			c.Passed, c.PassedWithdrawn = debt.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
+		}
+	}
+}
+
+// compareTimeouts withdraws and reports the transition timeout after a step.
+func (a *adopter) compareTimeouts(seq uint64) {
+	if !a.now.history.has(seq) {
+		return
+	}
+	st := a.now.history.at(seq)
+	due := func(st *step) int64 { return min(cmp.Or(st.eventTime, st.time), st.time) + a.p.rules.timeout }
+	if a.was.history.has(seq) && a.was.history.at(seq).idled() {
+		old := a.was.history.at(seq)
+		if st.idled() && st.t.To == old.t.To {
+			return
+		}
+		f := &typesv1.Finding{
+			Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To}, Withdrawn: true, Revised: true,
+			Within: durationpb.New(time.Duration(a.p.rules.timeout)), Deadline: timestamppb.New(time.Unix(0, due(old))),
+		}
+		a.countFinding(a.p.key, f)
+		a.reportFinding(a.p, a.key, a.was, f)
+		a.keepWithdrawn(f)
+		a.withdrawn = append(a.withdrawn, seq)
+	}
+	if st = a.now.history.at(seq); st.idled() {
+		a.countTimeout(a.key, a.now, seq, due(st))
+	}
+}
+
+// noteRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
+func (a *adopter) noteRevision(seq uint64) {
+	if !a.was.history.has(seq) {
+		return
+	}
+	old := a.was.history.at(seq)
+	for _, f := range old.findings.List() {
+		if f.Withdrawn {
+			a.keepWithdrawn(f)
+		}
+	}
+	outcome := func(st *step) string {
+		if st.broken() {
+			return conformance.Forbidden
+		}
+		return a.p.conformanceAlone(st)
+	}
+	st := *a.now.history.at(seq)
+	sameRules := slices.Equal(old.findings.Rules(rules.Broken), st.findings.Rules(rules.Broken))
+	if sameRules && (a.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
+		return
+	}
+	rare := st.editRare()
+	switch {
+	case rare.RevisedTime == 0:
+		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = a.entry.now, outcome(old), transitionProto(*old.t)
+	case rare.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
+		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = 0, "", nil
+	default:
+		rare.RevisedTime = a.entry.now
+	}
+	a.now.history.set(seq, st)
+}
+
+// reportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
+func (a *adopter) reportRun() {
+	if a.now.trail == nil {
+		return
+	}
+	for _, v := range a.now.trail.violations {
+		seq := v.record.GetSeq()
+		if seq > a.base.Seq && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
+			a.reportViolations(a.p, a.key, a.now, []*violation{v})
+		}
+	}
+}
+
+// countUnknownOrder counts an instance as not checked while it follows the order of arrival against the times.
+func (a *adopter) countUnknownOrder() {
+	key := ledger.OrderUnknownKey(a.key.Namespace, a.p.key.Name)
+	switch {
+	case a.now.orderUnknown && !a.was.orderUnknown:
+		a.ledger.Drop(key, a.entry.now, &statev1.ReportRecord{Time: a.entry.now, Step: StepRef{Key: a.key, Incarnation: a.now.incarnation}.Proto()})
+	case a.was.orderUnknown && !a.now.orderUnknown:
+		a.ledger.Mend(key, 1)
+	}
+}

@@ -1,0 +1,193 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// evidence is what a history keeps of a request so that its step can find its place, and be judged again. It is empty before
+// feature.Order, and for most steps without an event time.
+type evidence struct {
+	// rare is immutable, and nil for most steps.
+	rare *statev1.RareEvidence
+	// source is that of timeline.Step, and so is database.
+	source   uint32
+	database uint16
+	flags    evidenceFlags
+}
+
+// evidenceFlags are stored. The usual ones have the low bits, which take one byte.
+type evidenceFlags uint16
+
+const (
+	// movable: the step can be judged again, and a late step can pass it.
+	movable evidenceFlags = 1 << iota
+	// newest: no step before this one has a later time, or lacks a cause. The search for the place of a later step ends here.
+	newest
+	// namedState and namedFrom: the request has named the state after the step, and the state before it.
+	namedState
+	namedFrom
+	// ofSource: the request had a position.
+	ofSource
+	// mixed: both a program and a source have told of steps of the instance.
+	mixed
+	// arrivedLate: the step arrived after one that happened later, by the times or by better evidence.
+	arrivedLate
+	// hasVersion: the position of the request is in rare.
+	hasVersion
+	// guessed: this first step was derived from a record that did not say that it begins the instance.
+	guessed
+	// toldTwice: both a program and a source have told of this step.
+	toldTwice
+	// barrier: something that is no step has changed the instance after this step had arrived, so no replay can cross it.
+	barrier
+	// choiceBit is the lowest bit of an timeline.Choice.
+	choiceBit
+	choiceMask = choiceBit * evidenceFlags(timeline.AsArrived|timeline.First|timeline.Last)
+)
+
+func (e *evidence) is(f evidenceFlags) bool { return e.flags&f != 0 }
+
+func (e *evidence) mark(f evidenceFlags, set bool) {
+	if set {
+		e.flags |= f
+	} else {
+		e.flags &^= f
+	}
+}
+
+func (e *evidence) choice() timeline.Choice { return timeline.Choice(e.flags & choiceMask / choiceBit) }
+
+func (e *evidence) choose(c timeline.Choice) {
+	e.flags = e.flags&^choiceMask | evidenceFlags(c)*choiceBit
+}
+
+// editRare replaces rare by a copy, and returns that for the caller to change.
+func (e *evidence) editRare() *statev1.RareEvidence {
+	if e.rare == nil {
+		e.rare = &statev1.RareEvidence{}
+	} else {
+		e.rare = proto.CloneOf(e.rare)
+	}
+	return e.rare
+}
+
+// mayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
+func mayMove(c *statev1.Step) bool {
+	o := c.GetObservation()
+	switch o.GetMode() {
+	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
+		return false
+	}
+	return !fromLog(c) && c.GetBehind() == "" && o.GetPast() == nil && !alone(c)
+}
+
+// evidenceOf returns the evidence of a request for a step at the time now.
+func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
+	o := c.GetObservation()
+	position, reading := o.GetPosition(), o.GetReading()
+	numbered := position != nil && !position.GetGlobal()
+	var commit int64
+	if reading.GetDatabase() != 0 {
+		commit = cmp.Or(reading.GetCommitTime(), req.eventTime)
+	}
+	if req.eventTime == 0 && commit == 0 && !numbered {
+		return e
+	}
+	e.mark(movable, mayMove(c))
+	e.mark(namedState, c.GetToState() != "")
+	e.mark(namedFrom, o.GetFromState() != "")
+	e.mark(ofSource, position != nil)
+	e.mark(hasVersion, numbered)
+	if position != nil && (numbered || commit != 0 || reading.GetSkewMillis() == 0) {
+		e.source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
+	}
+	if commit != 0 {
+		e.database = max(uint16(reading.GetDatabase()^reading.GetDatabase()>>16), 1)
+	}
+	ownCommit := commit != 0 && commit != req.eventTime
+	if !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now {
+		return e
+	}
+	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived}
+	if ownCommit {
+		e.rare.CommitTime = commit
+	}
+	if numbered {
+		e.rare.Major, e.rare.Minor = position.GetMajor(), position.GetMinor()
+	}
+	return e
+}
+
+// of returns the evidence for one of the steps that a request with this evidence stores. Only the last of them is its own.
+func (e evidence) of(st planned, own bool) evidence {
+	begins := st.t.From == ""
+	switch {
+	case !own && begins:
+		e.flags &^= namedState | namedFrom
+	case !own:
+		e = evidence{flags: e.flags & (movable | ofSource | mixed)}
+	case st.kind == stepInferred || st.kind == stepAdopted:
+		e.mark(namedState, e.flags != 0)
+	}
+	e.mark(guessed, begins && e.is(guessed))
+	e.mark(movable, st.kind != stepAdopted && e.is(movable)) // a history lacks what an adoption needs to be judged
+	return e
+}
+
+// arrived returns when the request of a step arrived.
+func (st *step) arrived() int64 { return st.time - st.rare.GetHeldNanos() }
+
+// happened returns the time of the commit of a step, or else its event time. It is 0 if the step has neither.
+func (st *step) happened() int64 { return cmp.Or(st.rare.GetCommitTime(), st.eventTime) }
+
+// when returns the evidence of a step as package timeline sees it. A time that is missing or impossible counts as that of the arrival.
+func (st *step) when(seq uint64, tolerance int64) timeline.Step {
+	at, arrived := st.happened(), st.arrived()
+	s := timeline.Step{Seq: seq, Source: st.source, Database: st.database, Commit: at, Time: at, Tolerance: tolerance, Choice: st.choice()}
+	if at == 0 || at > arrived+rules.Skew {
+		s.Time = arrived
+	}
+	s.NotAfter = min(s.Time, arrived)
+	if r := st.rare; r != nil {
+		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
+		s.Versioned, s.Version = st.is(hasVersion), [2]uint64{r.Major, r.Minor}
+	}
+	return s
+}
+
+// sameMoment reports whether two steps are changes of one transaction.
+func (st *step) sameMoment(o *step) bool {
+	return st.database != 0 && st.database == o.database && st.happened() == o.happened()
+}
+
+// waitedFor reports whether a step has waited in vain for a request.
+func (st *step) waitedFor(id string) bool { return slices.Contains(st.rare.GetMissingCauses(), id) }
+
+// asked returns the transition of a movable step without the parts that Spex has derived.
+func (st *step) asked() (t model.Transition) {
+	if st.is(namedFrom) {
+		t.From = st.t.From
+	}
+	if st.kind == stepReported {
+		t.Action = st.t.Action
+	}
+	if st.is(namedState) {
+		t.To = st.t.To
+	}
+	return t
+}
+
+// bridges reports whether a step only leads to the state that the next one has named as its old state, or once did.
+func (st *step) bridges() bool {
+	return st.kind == stepMissed || st.kind == stepSetAside && st.t.Action == spec.Missed
+}

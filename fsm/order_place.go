@@ -1,0 +1,304 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// This file decides what becomes of a step that may not have happened last. See "The order of steps" in doc.go.
+
+// heedsOrder reports whether the entry looks at when the steps of a specification happened.
+func (s *judge) heedsOrder(p *specState) bool {
+	return s.entry.level >= feature.Order && !s.takesAsGiven && !p.definition.GetArrivalOrder()
+}
+
+// moves reports whether late steps of an instance can take their place.
+func (s *judge) moves(p *specState, in *instance) bool {
+	return s.heedsOrder(p) && s.looksUp(p) && !in.rules.GetEventClock()
+}
+
+// placesLate reports whether placeStep decides about a request that is late.
+func (s *judge) placesLate(rec *record, c *statev1.Step) bool {
+	in := rec.instance()
+	return in != nil && s.moves(s.spec(in.spec), in) && mayMove(c)
+}
+
+// placeStep gives a request for a live instance its evidence. If done is false, the caller stores the step at the end.
+func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
+	in := rec.live
+	if !s.heedsOrder(p) || in.rules.GetEventClock() {
+		return res, false
+	}
+	req.evidence = evidenceOf(c, req, s.now)
+	if !req.is(movable) {
+		return res, false
+	}
+	moves := s.looksUp(p)
+	if !moves && c.GetObservation().GetReading() != nil { // tooOldFor has decided
+		req.evidence = evidence{}
+		return res, false
+	}
+	if moves {
+		if res, done = s.joinTwin(rec, p, c, req); done {
+			return res, true
+		}
+	}
+	next := step{time: s.now, given: req.given, evidence: req.evidence}
+	when := next.when(in.seq+1, p.rules.tolerance)
+	reach := in.reachOf(&when, req, p.rules.tolerance)
+	req.mark(newest, reach.newest)
+	req.mark(movable, moves)
+	if reach.lowest == 0 {
+		return res, false
+	}
+	req.flags |= arrivedLate
+	skew := time.Duration(c.GetObservation().GetReading().GetAllowedSkewMillis()) * time.Millisecond
+	if int64(skew) > when.Tolerance && req.database == 0 {
+		when.Tolerance = min(int64(skew), maxTime)
+		req.editRare().ToleranceNanos = when.Tolerance
+	}
+	if moves {
+		if res, done = s.insertStep(rec, p, c, req, reach.lowest); done {
+			return res, true
+		}
+	}
+	near := reach.notAfter <= when.Time+when.Tolerance
+	if req.overtaken || s.tooOldFor(rec, c) || !s.fitsAtEnd(rec, p, c, req, near) {
+		return s.dropLate(rec, p, c, *req), true
+	}
+	if !near {
+		s.countDropped(rec.key, rec, c, effectOutOfOrder)
+	}
+	req.flags &^= movable
+	return res, false
+}
+
+// reach says which steps of a history a new step comes before.
+type reach struct {
+	// lowest is the lowest sequence number among those steps and the ones after them; 0 if the new step happened last.
+	lowest uint64
+	// notAfter is the highest timeline.Step.NotAfter among those steps.
+	notAfter int64
+	// newest is the flag for the new step.
+	newest bool
+}
+
+// reachOf walks back from the latest step. For a step in order, it usually looks at that one alone.
+func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64) (r reach) {
+	h, lowest := &in.history, next.Seq
+	r.newest = len(req.missing) == 0
+	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
+		st := h.at(seq)
+		if seq == 1 && st.kind != stepAdopted { // nothing comes before the beginning
+			break
+		}
+		lowest = min(lowest, seq)
+		if st.happened() == 0 && !st.is(movable) || st.bridges() {
+			continue
+		}
+		old := st.when(seq, tolerance)
+		earlier := old.Time <= next.Time
+		if next.Follows(&old, true) {
+			r.newest = r.newest && earlier && st.is(newest)
+			break
+		}
+		if !earlier || old.Follows(next, false) || st.waitedFor(req.id) {
+			r.lowest, r.notAfter, r.newest = lowest, max(r.notAfter, old.NotAfter), false
+		} else if st.is(newest) && !req.overtaken {
+			break
+		}
+		r.newest = r.newest && len(st.rare.GetMissingCauses()) == 0
+	}
+	return r
+}
+
+// insertStep gives a late step its place before the step lowest. done is false if that is out of reach.
+func (s *Shard) insertStep(rec *record, p *specState, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
+	draft := *rec.live
+	seq := draft.seq + 1
+	for effect := lowest; effect < seq; effect++ {
+		if draft.history.has(effect) && draft.history.at(effect).waitedFor(req.id) {
+			st := *draft.history.at(effect)
+			rare := st.editRare()
+			rare.MissingCauses, rare.Causes = except(rare.MissingCauses, req.id), append(rare.Causes, seq)
+			draft.history.set(effect, st)
+		}
+	}
+	draft.addUnjudged(s.askedStep(p, rec.live, c, req), historyLimit(p.definition))
+	v := s.revise(rec, p, &draft, lowest)
+	switch {
+	case v == nil:
+		return res, false
+	case v.refused != nil:
+		return Result{Err: v.refused}, true
+	case v.addsNothing(seq):
+		return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged), true
+	}
+	return s.acknowledgeRevised(rec, v, seq, *req), true
+}
+
+// askedStep returns a step that has only what its request says; see step.asked.
+func (s *judge) askedStep(p *specState, in *instance, c *statev1.Step, req *request) step {
+	t := s.askedBy(p, in.state, c)
+	t.From = c.GetObservation().GetFromState()
+	st := step{t: &t, time: s.entry.now, given: req.given, evidence: req.evidence}
+	st.mark(namedState, t.To != "")
+	if t.Action == "" {
+		st.kind = stepInferred
+	}
+	return st
+}
+
+// addUnjudged adds a step to a draft, for a replay to judge.
+func (in *instance) addUnjudged(st step, limit int) {
+	in.seq++
+	in.behind++
+	in.history.append(st, max(limit, int(in.behind)+1))
+}
+
+// acknowledgeRevised makes a revision the state of its instance, and responds to the request for the step seq.
+func (s *Shard) acknowledgeRevised(rec *record, v *revision, seq uint64, req request) Result {
+	withdrawn := s.adopt(rec, v)
+	h := &rec.live.history
+	req.afterForbidden = v.p.afterForbidden(h, seq)
+	s.backlogs.note(rec.live, seq, s.now)
+	return s.acknowledge(rec, seq, *h.at(seq).t, req, withdrawn)
+}
+
+// fitsAtEnd reports whether a step that cannot take its place is no deviation after the latest step, or is one in any order.
+func (s *Shard) fitsAtEnd(rec *record, p *specState, c *statev1.Step, req *request, near bool) bool {
+	in := rec.live
+	steps, err := s.planSteps(nil, rec.key, p, in.state, c)
+	if err != nil || len(steps) != 1 {
+		return err == nil && len(steps) == 0
+	}
+	t := steps[0].t
+	if steps[0].kind == stepReported && (t.Action == spec.Internal && !s.looksUp(p) || t.Action != spec.Internal && !p.table().HasAction(t.Action)) {
+		return true
+	}
+	_, forbidden := p.table().Find(t)
+	learns := near && s.learns(p) && !s.looksUp(p)
+	if forbidden != "" && p.find(t) == nil && !learns {
+		return false
+	}
+	if !p.ruleSet.Concerns(in.rules, t.Action, t.To) {
+		return true
+	}
+	st := s.timesOf(req)
+	st.Seq, st.From, st.Action, st.To, st.Data, st.Meta = in.seq+1, t.From, t.Action, t.To, req.data, in.meta
+	found := p.ruleSet.Check(rules.Clone(in.rules), &st).Findings
+	return !slices.ContainsFunc(found, func(f *typesv1.Finding) bool { return f.Kind == rules.Broken })
+}
+
+// dropLate counts a step that cannot take its place as not checked. The rules no longer rely on what the step would have changed.
+func (s *Shard) dropLate(rec *record, p *specState, c *statev1.Step, req request) Result {
+	in, actions := rec.live, []string{c.GetAction()}
+	if c.GetAction() == "" {
+		actions = nil
+		for _, t := range p.waysOf("", c.GetToState()) {
+			actions = append(actions, t.Action)
+		}
+	}
+	if p.ruleSet.Remembers(actions) {
+		st := s.timesOf(&req)
+		st.Data, st.Meta, st.Maybe = req.data, in.meta, actions
+		s.takeResult(p, rec.key, in, p.ruleSet.Miss(in.rules, &st))
+		in.bar()
+		s.put(rec)
+	}
+	s.countDropped(rec.key, rec, c, effectOutOfOrder)
+	return s.storeNoStep(rec.key, rec, c, req, effectOutOfOrder)
+}
+
+// passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
+func (s *Shard) passedOver(rec *record, c *statev1.Step) bool {
+	o, in := c.GetObservation(), rec.instance()
+	if in == nil || o.GetPosition().GetGlobal() || !s.moves(s.spec(in.spec), in) {
+		return false
+	}
+	own, known := rec.positions.of(o.GetPosition().GetSource())
+	req := request{given: givenBy(c), arrived: s.now}
+	e := evidenceOf(c, &req, s.now)
+	if !known || !e.is(movable) {
+		return false
+	}
+	// next is the first number after that of the record that was read.
+	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
+	next := major + 1
+	if o.GetReading() != nil {
+		hole := own.hole(major)
+		if hole < 0 {
+			return false
+		}
+		next = own.read.Holes[hole+1] + 1
+	}
+	hasNext, reaches := false, false
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed && !reaches; seq-- {
+		st := in.history.at(seq)
+		if st.source == e.source && st.rare.GetMajor() == major && st.rare.GetMinor() == minor {
+			return false
+		}
+		hasNext = hasNext || st.source == e.source && st.rare.GetMajor() == next
+		// Without a Reading, only the history tells whether the record was read.
+		lower := st.source == e.source && st.rare.GetMajor() < major
+		begins := seq == 1 && st.is(movable) && (st.source != e.source || st.is(guessed))
+		reaches = begins || lower && !st.is(arrivedLate)
+		if !st.is(movable) {
+			break
+		}
+	}
+	// A record without an action that found the instance in its state has left no step, which this one would need after it.
+	return (reaches || o.GetReading() != nil) && (hasNext || c.GetAction() != "")
+}
+
+// reconsider judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
+// It returns the steps of which it has withdrawn a finding.
+func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []uint64) {
+	in := rec.live
+	if !s.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
+		return nil
+	}
+	if !(faulty && in.hasLateStep()) && !p.faultyMoment(in) {
+		return nil
+	}
+	draft := *in
+	v := s.revise(rec, p, &draft, in.seq)
+	if v == nil || v.refused != nil || v.sameOrder() {
+		return nil
+	}
+	return s.adopt(rec, v)
+}
+
+// hasLateStep reports whether one of the steps that can be judged again has arrived late.
+func (in *instance) hasLateStep() bool {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); st.is(arrivedLate|toldTwice) || !st.is(movable) {
+			return st.is(movable)
+		}
+	}
+	return false
+}
+
+// faultyMoment reports whether the latest step belongs to a transaction with several steps, of which one is at fault.
+func (p *specState) faultyMoment(in *instance) bool {
+	h := &in.history
+	last, steps, faulty := h.at(in.latest()), 0, false
+	for seq := in.latest(); h.has(seq) && steps < MaxReplayed && last.sameMoment(h.at(seq)); seq = h.before(seq) {
+		steps++
+		faulty = faulty || p.atFault(h.at(seq))
+	}
+	return steps > 1 && faulty
+}
+
+// keepsState reports whether a step leaves its instance in its state, wherever that is.
+func (p *specState) keepsState(asked model.Transition) bool {
+	return asked.Action != "" && p.table().OnlyStays(asked.Action) && asked.To == asked.From
+}

@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
+// beginning of the scenario, and `db=1` makes it the time of a commit in that database.
+func TestOrderScenarios(t *testing.T) {
+	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
+		m := NewShard()
+		m.SetCacheBytes(0) // all records are packed between their steps
+		s.m, s.twin = m, NewShard()
+		s.command = func(a args) *statev1.Command { return timedLine(a, m) }
+		s.ask = func(a args) { askOrder(a, m) }
+	})
+}
+
+func timedLine(a args, m *Shard) *statev1.Command {
+	cmd := observerLine(a, m)
+	var at int64
+	if a.value("t") != "" {
+		at = base.Add(a.duration(a.value("t"))).UnixNano()
+	}
+	if init := cmd.GetInitInstance(); init != nil {
+		init.EventTime = at
+	}
+	if step := cmd.GetStep(); step != nil {
+		step.EventTime = at
+	}
+	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
+		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}
+	}
+	return cmd
+}
+
+func askOrder(a args, m *Shard) {
+	switch a.word(0) {
+	case "story":
+		tellStory(a.s, m, a.key(1))
+	case "counts":
+		tellCounts(a.s, m, a.spec(1))
+	default:
+		askObserver(a, m)
+	}
+}
+
+// tellStory prints the steps of an instance in the order in which they happened.
+func tellStory(s *scenario, m *Shard, key Key) {
+	v, _ := m.Instance(key)
+	s.printf("%s: %s, %s, overdue=%t, order unknown=%t", key.ID, v.State, v.Conformance, v.Overdue(), v.OrderUnknown)
+	for _, seq := range v.InOrder() {
+		st, _ := v.Step(seq)
+		text := observedText(0, st.Kind, st.Outcome, nil)
+		for _, mark := range []struct {
+			set  bool
+			text string
+		}{{st.Late, "late"}, {st.ToldTwice, "told twice"}, {st.TimedOut, "timed out"}, {st.Revision != nil, "was " + st.Revision.GetConformance()}} {
+			if mark.set {
+				text += ", " + mark.text
+			}
+		}
+		s.printf("  %d: %q --[%s]-> %q %s%s", seq, st.From, st.Action, st.State, st.Conformance, text)
+	}
+}
+
+// tellCounts prints what stands after all withdrawals.
+func tellCounts(s *scenario, m *Shard, key SpecKey) {
+	var tallies []string
+	for _, t := range m.Tallies(key, false, s.now) {
+		tallies = append(tallies, fmt.Sprintf("%s %d", t.GetTransition().GetAction(), t.GetCount()))
+	}
+	s.printf("ok: %s", strings.Join(tallies, ", "))
+	for _, d := range m.Deviations(key.Namespace, key.Name) {
+		s.printf("%s: %d and %d consequences, first %s, last %s", transitionsText([]model.Transition{d.Transition}), d.Count, d.Consequences.GetCount(), d.First.ID, d.Last.ID)
+	}
+	for _, r := range m.Rules(key.Namespace, key.Name) {
+		if c := r.Counts; c.Passed+c.Broken+c.Overdue+c.Unchecked > c.Withdrawn {
+			s.printf("rule %s: %d passed, %d failed, %d unchecked", r.Rule.GetName(), c.Passed, c.Broken+c.Overdue-c.Withdrawn, c.Unchecked)
+		}
+	}
+	entries, _ := m.Ledger(key.Namespace, key.Name)
+	for _, e := range entries {
+		what := lowerName(e.Kind, "REPORT_KIND_")
+		if why, dropped := e.Dropped(); e.Key == ledger.OrderUnknownKey(key.Namespace, key.Name) {
+			what = "order unknown"
+		} else if dropped {
+			what = lowerName(why, "EFFECT_")
+		}
+		if e.Count != e.Withdrawn {
+			s.printf("%s: %d", what, int64(e.Count-e.Withdrawn))
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package rules
+
+import (
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file has what rules need for steps that do not arrive in the order in which they happened.
+
+// ExpireIf lets those open deadlines pass that a function accepts. It gets each with the finding that it would have.
+func (s *Set) ExpireIf(state *statev1.RuleState, passed func(*statev1.RuleDeadline, *typesv1.Finding) bool) Result {
+	c := s.begin(state, nil)
+	for _, d := range c.state.Deadlines {
+		if d.Overdue {
+			continue
+		}
+		if d.Overdue = passed(d, c.findLate(d)); !d.Overdue {
+			c.findings = c.findings[:len(c.findings)-1]
+		}
+	}
+	return c.result()
+}
+
+// Miss is for a step that is not judged, and that had one of the actions in Maybe. Their totals become unknown, and the deadlines
+// that the step may have met are dropped.
+func (s *Set) Miss(state *statev1.RuleState, st *Step) Result {
+	c := s.begin(state, st)
+	for _, action := range st.Maybe {
+		for _, u := range s.byAction[action] {
+			if u.closes {
+				key, why := c.key(u.rule)
+				c.abandon(u.rule, func(k string) bool { return why != nil || k == key })
+			}
+		}
+		s.Lack(c.state, action)
+	}
+	return c.result()
+}
+
+// meetAlongside closes the deadlines that the step has opened, if a step of the same moment is what they expect.
+func (c *check) meetAlongside() {
+	opened := func(d *statev1.RuleDeadline) bool { return d.Seq == c.Seq && d.Rule != StateTimeout }
+	if c.Alongside == nil || !slices.ContainsFunc(c.state.Deadlines, opened) {
+		return
+	}
+	for _, other := range c.Alongside() {
+		for _, u := range c.set.byAction[other.Action] {
+			if !u.closes || u.triggers {
+				continue
+			}
+			key, why := (&check{Step: &other, set: c.set}).key(u.rule)
+			if i := c.deadline(u.index, key); why == nil && i >= 0 && opened(c.state.Deadlines[i]) {
+				c.state.Deadlines = slices.Delete(c.state.Deadlines, i, i+1)
+				c.passed |= u.bit()
+			}
+		}
+	}
+}

@@ -1,0 +1,146 @@
+// Package timeline puts the steps of one instance in the order in which they happened. It knows the evidence about each step, and
+// nothing about verdicts. State machines store its results, so a change of any result raises the feature level.
+package timeline
+
+import "slices"
+
+// Step is the evidence about when a step happened. Times are Unix nanoseconds.
+type Step struct {
+	Seq uint64
+	// Causes has the sequence numbers of the steps that this one follows from.
+	Causes []uint64
+	// Source is not 0 for a step of a source that keeps its order. That is the order of Version if Versioned is set, and else the
+	// order of arrival.
+	Source    uint32
+	Versioned bool
+	Version   [2]uint64
+	// Database is not 0 for a committed change, and Commit is the time of its commit.
+	Database uint16
+	Commit   int64
+	// Time is when the step happened by the clock of its sender. NotAfter is the earlier of that and its arrival.
+	Time, NotAfter int64
+	// Tolerance is how far the clock of its sender may be behind the others.
+	Tolerance int64
+	// Choice departs from the order by time.
+	Choice Choice
+}
+
+// Choice is a set of ways in which a step departs from the order by time.
+type Choice uint8
+
+const (
+	// AsArrived keeps a step behind the steps that arrived before it, as far as the tolerance explains their later times.
+	AsArrived Choice = 1 << iota
+	// First and Last put a step at the beginning or at the end of its moment.
+	First
+	Last
+)
+
+// Follows reports whether there is proof that a step happened after another one, whatever their times say. arrivedLater is set if
+// the step arrived after the other one.
+func (s *Step) Follows(o *Step, arrivedLater bool) bool {
+	switch {
+	case slices.Contains(s.Causes, o.Seq):
+		return true
+	case slices.Contains(o.Causes, s.Seq), s.Source == 0, s.Source != o.Source:
+		return false
+	case s.Versioned && o.Versioned && s.Version != o.Version:
+		return slices.Compare(s.Version[:], o.Version[:]) > 0
+	}
+	return arrivedLater
+}
+
+// SameMoment reports whether two steps are changes of one transaction.
+func (s *Step) SameMoment(o *Step) bool {
+	return s.Database != 0 && s.Database == o.Database && s.Commit == o.Commit
+}
+
+// Near reports whether the clocks may be the only reason why a step has an earlier time than another one.
+func (s *Step) Near(o *Step) bool {
+	oneClock := s.Database != 0 && s.Database == o.Database
+	return !oneClock && o.NotAfter <= s.Time+s.Tolerance
+}
+
+// doubts reports whether only the clocks put a step before another one that arrived earlier.
+func (s *Step) doubts(earlier *Step) bool {
+	return s.Time < earlier.Time && s.Near(earlier) && !earlier.Follows(s, false) && !s.Follows(earlier, true)
+}
+
+// Doubtful returns the indexes of the steps for which AsArrived makes a difference. The steps are in the order of arrival.
+func Doubtful(steps []Step) (list []int) {
+	for i := range steps {
+		for k := range i {
+			if steps[i].doubts(&steps[k]) {
+				list = append(list, i)
+				break
+			}
+		}
+	}
+	return list
+}
+
+// Arrange returns the indexes of steps in the order in which they happened. The steps are in the order of arrival, which decides
+// ties. The work is quadratic in their number.
+func Arrange(steps []Step) []int {
+	waits := func(i, k int) bool {
+		s, o := &steps[i], &steps[k]
+		return i != k && (s.Follows(o, i > k) || i > k && s.Choice&AsArrived != 0 && s.doubts(o))
+	}
+	const placed = -1
+	waiting := make([]int, len(steps))
+	for i := range steps {
+		for k := range steps {
+			if waits(i, k) {
+				waiting[i]++
+			}
+		}
+	}
+	list := make([]int, 0, len(steps))
+	for len(list) < len(steps) {
+		next := -1
+		for i := range steps {
+			if waiting[i] == 0 && (next < 0 || steps[i].Time < steps[next].Time) {
+				next = i
+			}
+		}
+		if next < 0 { // the evidence contradicts itself
+			next = slices.IndexFunc(waiting, func(n int) bool { return n != placed })
+		}
+		list = append(list, next)
+		waiting[next] = placed
+		for i := range steps {
+			if waiting[i] > 0 && waits(i, next) {
+				waiting[i]--
+			}
+		}
+	}
+	for _, moment := range Moments(steps, list) {
+		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].inMoment() - steps[b].inMoment() })
+	}
+	return list
+}
+
+func (s *Step) inMoment() int {
+	switch {
+	case s.Choice&First != 0:
+		return -1
+	case s.Choice&Last != 0:
+		return 1
+	}
+	return 0
+}
+
+// Moments returns the parts of an arrangement that are transactions with several steps.
+func Moments(steps []Step, list []int) (moments [][]int) {
+	for len(list) > 0 {
+		n := 1
+		for n < len(list) && steps[list[0]].SameMoment(&steps[list[n]]) {
+			n++
+		}
+		if n > 1 {
+			moments = append(moments, list[:n])
+		}
+		list = list[n:]
+	}
+	return moments
+}
