@@ -85,6 +85,24 @@
 //   - A step without an action gets the first, by name, of those that lead to its state: in the specification, or else in
 //     the model. A rule that tells them apart is unchecked.
 //
+// # The order of steps
+//
+// A step is judged when it arrives, and again when a late step takes its place before it. Holding the steps that would deviate fails
+// twice: an early step often fits, and a true fault waits until it fits. Holding all steps would end immediate verdicts.
+//
+//   - The sequence number stays that of the arrival, since requests, findings and deadlines refer to it. A history is sorted by it,
+//     and each step knows its place. A history also keeps what each request said, so that targets, inferred actions and missed
+//     steps can be derived again.
+//   - A step in order looks at the latest step alone. A late one goes into a draft of the instance, which the one judge replays from a
+//     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn.
+//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only two
+//     kinds are tried: within a transaction, and the order of arrival within the tolerance. Searching until the steps fit would hide faults.
+//   - A replay lets no deadline pass that the timers have not reported. They alone know the watermarks.
+//   - A replay crosses a migration only if the new version finds in the earlier steps what the old one did. It never crosses what is
+//     no step, such as a past.
+//   - A shard takes a withdrawn step out of its own counts. If another shard has counted the step, it keeps a debt.
+//   - Learning cannot be undone, so a learned model keeps the order of arrival.
+//
 // # Look-ups
 //
 // Bisimilarity cannot tell approved from denied if both have the same future. So where the names are the

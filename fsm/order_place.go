@@ -65,16 +65,24 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		when.Tolerance = min(int64(skew), maxTime)
 		req.editRare().ToleranceNanos = when.Tolerance
 	}
+	if reach.suspect {
+		req.editRare().ToleranceNanos = maxTime
+	}
 	if moves {
 		if res, done = s.insertStep(rec, p, c, req, reach.lowest); done {
 			return res, true
 		}
 	}
-	near := reach.notAfter <= when.Time+when.Tolerance
-	if req.overtaken || s.tooOldFor(rec, c) || !s.fitsAtEnd(rec, p, c, req, near) {
+	return s.takeUnplaced(rec, p, c, req, reach.notAfter <= when.Time+when.Tolerance)
+}
+
+// takeUnplaced is the end of placeStep for a late step that cannot take its place. near is set if it is late only within the tolerance.
+func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) (res Result, done bool) {
+	steps, err := s.planSteps(nil, rec.key, p, rec.live.state, c)
+	switch {
+	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):
 		return s.dropLate(rec, p, c, *req), true
-	}
-	if !near {
+	case len(steps) == 1 && !near:
 		s.countDropped(rec.key, rec, c, effectOutOfOrder)
 	}
 	req.flags &^= movable
@@ -89,6 +97,9 @@ type reach struct {
 	notAfter int64
 	// newest is the flag for the new step.
 	newest bool
+	// suspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
+	// wrong by any amount then.
+	suspect bool
 }
 
 // reachOf walks back from the latest step. For a step in order, it usually looks at that one alone.
@@ -97,11 +108,15 @@ func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64) 
 	r.newest = len(req.missing) == 0
 	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
 		st := h.at(seq)
-		if seq == 1 && st.kind != stepAdopted { // nothing comes before the beginning
+		begins, untimed := seq == 1 && st.kind != stepAdopted, st.happened() == 0 && !st.is(movable)
+		if (begins || untimed) && r.lowest != 0 && !st.is(guessed) {
+			r.suspect = r.suspect || st.when(seq, 0).NotAfter > next.Time+tolerance
+		}
+		if begins { // nothing comes before the beginning
 			break
 		}
 		lowest = min(lowest, seq)
-		if st.happened() == 0 && !st.is(movable) || st.bridges() {
+		if untimed || st.bridges() {
 			continue
 		}
 		old := st.when(seq, tolerance)
@@ -174,14 +189,12 @@ func (s *Shard) acknowledgeRevised(rec *record, v *revision, seq uint64, req req
 }
 
 // fitsAtEnd reports whether a step that cannot take its place is no deviation after the latest step, or is one in any order.
-func (s *Shard) fitsAtEnd(rec *record, p *specState, c *statev1.Step, req *request, near bool) bool {
-	in := rec.live
-	steps, err := s.planSteps(nil, rec.key, p, in.state, c)
-	if err != nil || len(steps) != 1 {
-		return err == nil && len(steps) == 0
+func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request, near bool) bool {
+	t := plan.t
+	if t.Action == spec.Internal && !s.looksUp(p) {
+		return true
 	}
-	t := steps[0].t
-	if steps[0].kind == stepReported && (t.Action == spec.Internal && !s.looksUp(p) || t.Action != spec.Internal && !p.table().HasAction(t.Action)) {
+	if plan.kind == stepReported && t.Action != spec.Internal && !p.table().HasAction(t.Action) {
 		return true
 	}
 	_, forbidden := p.table().Find(t)
