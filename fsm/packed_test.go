@@ -38,8 +38,10 @@ func TestPacked(t *testing.T) {
 					time: time.Draw(rt, "time"), given: given{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
 					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
 					judgement: rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
+					evidence:  drawEvidence(rt), shift: rapid.SampledFrom([]int16{0, 0, -3, maxShift}).Draw(rt, "shift"), kind: stepKind(rapid.IntRange(0, int(stepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
+			r.live.ordering = rapid.SampledFrom([]ordering{{}, {orderUnknown: true}, {saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
 			r.live.worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
 				r.live.trail = &trail{at: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, anywhere: rapid.Bool().Draw(rt, "anywhere"), from: r.live.history.first}
@@ -197,4 +199,15 @@ func openRecords(s *Shard) (n int) {
 		}
 	}
 	return n
+}
+
+func drawEvidence(rt *rapid.T) evidence {
+	if rapid.Bool().Draw(rt, "without evidence") {
+		return evidence{}
+	}
+	return evidence{
+		flags: evidenceFlags(rapid.Uint16().Draw(rt, "flags")), source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
+		database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
+		rare:     rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
+	}
 }

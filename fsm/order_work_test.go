@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// parcelStep returns a step of testdata/observe/parcel.yaml that happened at a time.
+func parcelStep(id, action string, at time.Time) *statev1.Command {
+	amount := map[string]string{"pay": "1000000", "refund": "1"}[action]
+	return stepCommand(Key{"default", id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
+}
+
+func parcelInit(id string, at time.Time) *statev1.Command {
+	return initCommand(Key{"default", id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
+}
+
+// However long a history is, a late step passes at least three quarters of MaxReplayed steps, and never more than that limit.
+func TestALateStepReachesABoundedWayBack(t *testing.T) {
+	for _, c := range []struct {
+		steps, back int
+		placed      bool
+	}{
+		{MaxReplayed - 2, MaxReplayed - 3, true},
+		{500, 1, true},
+		{500, MaxReplayed * 3 / 4, true},
+		{511, MaxReplayed * 3 / 4, true},
+		{500, MaxReplayed + 1, false},
+	} {
+		l, s := newShardLog(t)
+		l.do(installFile(t, "parcel"))
+		begun := l.now
+		l.now = l.now.Add(time.Hour)
+		second := func(n int) time.Time { return begun.Add(time.Duration(n) * 2 * time.Second) }
+		l.entry(parcelInit("a", second(0)), parcelStep("a", "pay", second(1)))
+		for n := range c.steps {
+			l.do(parcelStep("a", "refund", second(2+n)))
+		}
+		l.do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-time.Second)))
+		v, _ := s.Instance(Key{"default", "a"})
+		late, _ := v.Step(v.Seq)
+		entries, _ := s.Ledger("default", "parcel")
+		if placed := late.Place == v.Seq-uint64(c.back); placed != c.placed || v.Conformance != "ok" || v.State != "shipped" {
+			t.Errorf("%+v: the step %d has the place %d, and the instance is %s in %s", c, v.Seq, late.Place, v.Conformance, v.State)
+		}
+		if unchecked := len(entries) == 1 && entries[0].Reason == int32(typesv1.Effect_EFFECT_OUT_OF_ORDER); unchecked == c.placed {
+			t.Errorf("%+v: the ledger has %v", c, entries)
+		}
+		if saved := s.record(v.Key).live.saved; len(saved) > 1+MaxReplayed/maxSavedApart {
+			t.Errorf("%+v: %d states are saved", c, len(saved))
+		}
+	}
+}
+
+// BenchmarkLateSteps applies instances of ten requests. In one of its forms the payment of each arrives after the next step.
+func BenchmarkLateSteps(b *testing.B) {
+	for _, late := range []bool{false, true} {
+		b.Run(fmt.Sprintf("late=%t", late), func(b *testing.B) {
+			l, s := newShardLog(b)
+			l.do(installFile(b, "parcel"))
+			b.ReportAllocs()
+			for n := 0; b.Loop(); n++ {
+				b.StopTimer()
+				id := numbered("parcel-", n)
+				cmds := []*statev1.Command{parcelInit(id, l.now)}
+				for i, action := range []string{"pay", "ship", "refund", "refund", "refund", "refund", "refund", "refund", "refund"} {
+					cmds = append(cmds, parcelStep(id, action, l.now.Add(time.Duration(i+1))))
+				}
+				if late {
+					cmds[1], cmds[2] = cmds[2], cmds[1]
+				}
+				l.index, l.now = l.index+1, l.now.Add(time.Millisecond)
+				data := encode(b, l.now, cmds...)
+				b.StartTimer()
+				if _, err := s.ApplyUnread(l.index, data); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
