@@ -32,6 +32,10 @@ func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 		return feature.Refusal(fmt.Sprintf("the specification %q has an action that keeps the state, a line with 'in'. That needs", s.GetName()),
 			feature.Stays, c.FeatureLevel, feature.UpgradeAll)
 	}
+	if c.FeatureLevel < feature.Order && (s.GetClockTolerance() != nil || s.GetArrivalOrder()) {
+		return feature.Refusal(fmt.Sprintf("the specification %q has clock_tolerance. That needs", s.GetName()),
+			feature.Order, c.FeatureLevel, feature.UpgradeAll)
+	}
 	for _, r := range s.GetRules() {
 		if level := rules.Level(r); c.FeatureLevel < level {
 			return feature.Refusal(fmt.Sprintf("the rule %q of the specification %q needs", r.GetName(), s.GetName()),

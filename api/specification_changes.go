@@ -74,6 +74,7 @@ func settingsInWords(s *spec.Specification) map[string]string {
 	if s.TransitionTimeout > 0 {
 		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
+	out["clock_tolerance"] = s.ClockToleranceText()
 	out["prune_timeout"] = migration.Retention(s.Proto())
 	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
 		out["on_error.rule"] = "accept"

@@ -28,8 +28,10 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "state"}}}}}, 9},
 		{&typesv1.Specification{Stays: []*typesv1.Stay{{}}}, 9},
 		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Stays: []*typesv1.Stay{{}}}}}, 9},
+		{&typesv1.Specification{ClockTolerance: durationpb.New(time.Minute)}, 10},
+		{&typesv1.Specification{ArrivalOrder: true}, 10},
 	} {
-		for level := range uint32(10) {
+		for level := range uint32(11) {
 			err := CheckFeatures(fsm.Cluster{FeatureLevel: level}, tt.spec)
 			if refused := fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
 				t.Errorf("%v at level %d: %v", tt.spec, level, err)

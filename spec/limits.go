@@ -66,6 +66,8 @@ const (
 	DefaultClockTolerance = time.Second
 	// MaxCauseTimeout bounds the cause_timeout of a specification.
 	MaxCauseTimeout = 365 * 24 * time.Hour
+	// MaxClockTolerance bounds the clock_tolerance of a specification.
+	MaxClockTolerance = 24 * time.Hour
 	// MaxHistoryLimit bounds the history limit that a specification may ask for.
 	MaxHistoryLimit = 100_000
 	// MaxCommandBytes bounds one encoded client command.

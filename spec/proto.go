@@ -32,12 +32,16 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 		TimeoutInTerminalStates: m.GetTimeoutInTerminalStates(),
 		Transitions:             fromTransitions(m.GetTransitions()),
 		Stays:                   fromStays(m.GetStays()),
+		ArrivalOrder:            m.GetArrivalOrder(),
 	}
 	for _, p := range m.GetParts() {
 		s.Parts = append(s.Parts, Part{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: fromTransitions(p.GetTransitions()), Stays: fromStays(p.GetStays())})
 	}
 	var err error
 	if s.CauseTimeout, err = fromDuration("cause_timeout", m.GetCauseTimeout(), formatDuration(DefaultCauseTimeout)); err != nil {
+		return nil, err
+	}
+	if s.ClockTolerance, err = fromDuration("clock_tolerance", m.GetClockTolerance(), formatDuration(DefaultClockTolerance)); err != nil {
 		return nil, err
 	}
 	if s.TransitionTimeout, err = fromDuration("transition_timeout", m.GetTransitionTimeout(), "never"); err != nil {
@@ -126,6 +130,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 		TimeoutInTerminalStates: s.TimeoutInTerminalStates,
 		Transitions:             toTransitions(s.Transitions),
 		Stays:                   toStays(s.Stays),
+		ArrivalOrder:            s.ArrivalOrder,
 		PrunableStates:          &typesv1.PrunableStates{States: append([]string(nil), s.Prunable.States...)},
 	}
 	// Leave out defaults of fields that an earlier release did not know. Then the message of a
@@ -139,6 +144,9 @@ func (s *Specification) Proto() *typesv1.Specification {
 	s.rulesToProto(m)
 	if s.CauseTimeout > 0 && s.CauseTimeout != DefaultCauseTimeout {
 		m.CauseTimeout = durationpb.New(s.CauseTimeout)
+	}
+	if s.ClockTolerance > 0 && s.ClockTolerance != DefaultClockTolerance {
+		m.ClockTolerance = durationpb.New(s.ClockTolerance)
 	}
 	for _, p := range s.Parts {
 		m.Parts = append(m.Parts, &typesv1.SpecificationPart{Name: p.Name, InitialState: p.InitialState, Transitions: toTransitions(p.Transitions), Stays: toStays(p.Stays)})

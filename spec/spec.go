@@ -130,6 +130,12 @@ type Specification struct {
 	// Stays are the actions that keep the state. Normalize puts their loops at the end of Transitions. With parts, each part has
 	// its own.
 	Stays []Stay
+	// ClockTolerance is how far the clocks of the programs that report one instance may differ. The default is
+	// DefaultClockTolerance, which Normalize writes as 0.
+	ClockTolerance time.Duration
+	// ArrivalOrder is clock_tolerance: any. Steps are then judged in the order in which they arrive, whatever their event times.
+	// ClockTolerance must be 0 with it.
+	ArrivalOrder bool
 }
 
 // Normalize replaces every value that means "the default" by the default itself, so that two
@@ -168,6 +174,9 @@ func (s *Specification) Normalize() {
 	}
 	if s.CauseTimeout == 0 {
 		s.CauseTimeout = DefaultCauseTimeout
+	}
+	if s.ClockTolerance == DefaultClockTolerance && !s.ArrivalOrder {
+		s.ClockTolerance = 0
 	}
 }
 
@@ -238,6 +247,9 @@ func (s *Specification) validateSettings() error {
 		if err := checkCauseTimeout(s.CauseTimeout); err != nil {
 			return err
 		}
+	}
+	if err := s.validateClockTolerance(); err != nil {
+		return err
 	}
 	if err := s.Prunable.validate(); err != nil {
 		return err

@@ -105,6 +105,9 @@ func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value st
 	if s.CauseTimeout != DefaultCauseTimeout {
 		field("cause_timeout", formatDuration(s.CauseTimeout))
 	}
+	if text := s.ClockToleranceText(); text != "" {
+		field("clock_tolerance", text)
+	}
 	if s.TimeoutInTerminalStates {
 		field("timeout_in_terminal_states", "true")
 	}

@@ -48,6 +48,7 @@ var limits = map[string]any{
 	"fsm.MaxHeldOfOne":              fsm.MaxHeldOfOne,
 	"fsm.MaxHeld":                   fsm.MaxHeld,
 	"fsm.MaxHeldBytes":              fsm.MaxHeldBytes,
+	"spec.MaxClockTolerance":        spec.MaxClockTolerance,
 	"spec.MaxCauseTimeout":          spec.MaxCauseTimeout,
 	"spec.DefaultHistoryLimit":      spec.DefaultHistoryLimit,
 	"spec.MaxHistoryLimit":          spec.MaxHistoryLimit,

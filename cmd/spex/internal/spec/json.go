@@ -101,6 +101,7 @@ type specJSON struct {
 	HistoryLimit      uint32                `json:"history_limit"`              // steps that are kept for each instance
 	Model             string                `json:"model"`                      // what the model begins with: `specification` or `learned`
 	CauseTimeout      *string               `json:"cause_timeout,omitempty"`    // a duration; absent for the default
+	ClockTolerance    string                `json:"clock_tolerance,omitempty"`  // a duration, or `any`; absent for the default
 	Parts             []partJSON            `json:"parts,omitempty"`            // only for a specification in parts
 	Description       string                `json:"description,omitempty"`      // absent without one
 	Stays             []stayJSON            `json:"stays,omitempty"`            // the lines with `in`, whose loops are among the transitions; absent without any
@@ -229,12 +230,13 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 			CoverageGap:              action(s.Policy.CoverageGap),
 			Rule:                     action(cmp.Or(s.RulePolicy, typesv1.ErrorAction_ERROR_ACTION_REJECT)),
 		},
-		Description:   s.Description,
-		Stays:         cli.MapSlice(m.GetStays(), stayToJSON),
-		specRulesJSON: specRulesToJSON(m),
-		HistoryLimit:  s.HistoryLimit,
-		Model:         view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
-		CauseTimeout:  durationJSON(m.GetCauseTimeout().AsDuration()),
+		Description:    s.Description,
+		Stays:          cli.MapSlice(m.GetStays(), stayToJSON),
+		specRulesJSON:  specRulesToJSON(m),
+		HistoryLimit:   s.HistoryLimit,
+		Model:          view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
+		CauseTimeout:   durationJSON(m.GetCauseTimeout().AsDuration()),
+		ClockTolerance: s.ClockToleranceText(),
 		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
 			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON),
 				Stays: cli.MapSlice(p.GetStays(), stayToJSON)}
