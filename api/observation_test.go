@@ -36,13 +36,27 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		filled.Field(r, fields.Get(i), "text")
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
-			level = feature.Readings
+			level = feature.Order // that of its newest fields
 		} else if protocol.AboutRows(r) {
 			level = feature.Past
 		}
 		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
 		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
 			t.Errorf("%s: %v below the level, %v from it on", fields.Get(i).Name(), below, from)
+		}
+	}
+}
+
+func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
+	for reading, level := range map[*typesv1.Reading]uint32{
+		{Mapping: 1}:                feature.Readings,
+		{Mapping: 1, Database: 7}:   feature.Order,
+		{Mapping: 1, CommitTime: 7}: feature.Order,
+	} {
+		r := &spexv1.TransitionRequest{Action: "go", Reading: reading}
+		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
+		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
+			t.Errorf("%v: %v below the level, %v from it on", reading, below, from)
 		}
 	}
 }

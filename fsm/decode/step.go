@@ -202,6 +202,10 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			r.Existed = f.Value != 0
 		case 11<<3 | text:
 			r.EarlierState, ok = names.of(f.Bytes)
+		case 12<<3 | fixed32:
+			r.Database = uint32(f.Value)
+		case 13<<3 | Number:
+			r.CommitTime = int64(f.Value)
 		default:
 			return false
 		}

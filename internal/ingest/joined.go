@@ -45,12 +45,12 @@ func (p output) Take(ctx context.Context, r *source.Record, f func(*mapping.Mapp
 }
 
 // Add implements join.Output.
-func (p output) Add(ctx context.Context, at source.Place, step *spexv1.TransitionRequest) error {
+func (p output) Add(ctx context.Context, of *source.Record, step *spexv1.TransitionRequest) error {
 	if err := p.awaitRoom(ctx); err != nil {
 		return err
 	}
 	p.count(func(c *Counts) { c.Steps++ })
-	return p.pass([]*spexv1.TransitionRequest{step}, &source.Record{Place: at, Key: []string{}})
+	return p.pass([]*spexv1.TransitionRequest{step}, &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database})
 }
 
 // Skip implements join.Output.

@@ -27,6 +27,9 @@ type readings struct {
 	again int64
 	// shared has the messages that steps share. It is nil while the cluster does not know the field.
 	shared atomic.Pointer[[allReadings]*typesv1.Reading]
+	// tellsCommits is set while the cluster knows Reading.database. commits belongs to attach.
+	tellsCommits atomic.Bool
+	commits      commitReadings
 
 	// mu guards the fields below, which are for a run that reads again.
 	mu sync.Mutex
@@ -93,11 +96,15 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
 			kind |= sourceTime
 		}
+		common := shared[kind]
+		if r.Database != 0 && rs.tellsCommits.Load() {
+			common = rs.commits.of(kind, common, r, step.EventTime)
+		}
 		if step.Reading == nil && rs.again == 0 {
-			step.Reading = shared[kind]
+			step.Reading = common
 			continue
 		}
-		step.Reading = merged(shared[kind], step.Reading)
+		step.Reading = merged(common, step.Reading)
 		if rs.again == 0 {
 			continue
 		}
@@ -146,8 +153,15 @@ func (rs *readings) endsEarly() bool {
 
 // merged returns a shared reading with what the mapping has said about a step, which may be nil. proto.Merge takes much longer.
 func merged(shared, own *typesv1.Reading) *typesv1.Reading {
-	return &typesv1.Reading{
-		First: shared.First, Last: shared.Last, Mapping: shared.Mapping, SkewMillis: shared.SkewMillis, AllowedSkewMillis: shared.AllowedSkewMillis,
-		Again: shared.Again, Recovered: shared.Recovered, SourceTime: shared.SourceTime, Existed: own.GetExisted(), EarlierState: own.GetEarlierState(),
-	}
+	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState()}
+	copyShared(r, shared)
+	return r
+}
+
+// copyShared copies the fields that steps may share.
+func copyShared(to, from *typesv1.Reading) {
+	to.First, to.Last, to.Mapping = from.First, from.Last, from.Mapping
+	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
+	to.Again, to.Recovered, to.SourceTime = from.Again, from.Recovered, from.SourceTime
+	to.Database, to.CommitTime = from.Database, from.CommitTime
 }

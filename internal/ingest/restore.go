@@ -79,6 +79,7 @@ func (p *Pipeline) follow(v *spexv1.GetVersionResponse, asked time.Time) {
 	if v.GetClusterFeatureLevel() >= feature.Readings && p.readings.shared.Load() == nil {
 		p.readings.begin(p.destination.recovered)
 	}
+	p.readings.tellsCommits.Store(v.GetClusterFeatureLevel() >= feature.Order)
 	p.keepsMemos.Store(v.GetClusterFeatureLevel() >= feature.Memos)
 	p.recognised.Store(&asked)
 }

@@ -229,7 +229,7 @@ func (c *commit) release(ctx context.Context, ids []string) error {
 
 func (c *commit) add(ctx context.Context, steps []*request) error {
 	for _, step := range steps {
-		if err := c.out.Add(ctx, c.record.Place, step); err != nil {
+		if err := c.out.Add(ctx, c.record, step); err != nil {
 			return err
 		}
 	}

@@ -168,7 +168,7 @@ func (o *recorder) Take(_ context.Context, r *source.Record, f func(*mapping.Map
 	return nil
 }
 
-func (o *recorder) Add(_ context.Context, _ source.Place, step *request) error {
+func (o *recorder) Add(_ context.Context, _ *source.Record, step *request) error {
 	o.steps = append(o.steps, step)
 	return nil
 }

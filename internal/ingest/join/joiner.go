@@ -21,8 +21,8 @@ type Output interface {
 	Map(ctx context.Context, f func(*mapping.Mapper))
 	// Take counts a record, and stores the steps that f makes of it. With an error of f it is a bad record, whose steps count all the same.
 	Take(ctx context.Context, r *source.Record, f func(*mapping.Mapper) ([]*request, error)) error
-	// Add stores a step that has no record of its own.
-	Add(ctx context.Context, at source.Place, step *request) error
+	// Add stores a step that has no record of its own. It takes the place and the commit of the record that led to it.
+	Add(ctx context.Context, of *source.Record, step *request) error
 	// Skip counts something as not checked. It may be called concurrently.
 	Skip(place string, why error) error
 	// Mark is that of source.Sink, and may be called concurrently.

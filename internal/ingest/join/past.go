@@ -158,7 +158,7 @@ func (p *past) restate(ctx context.Context) error {
 		step := &request{Spec: name, Id: id, SkipUnknown: true}
 		if rest := p.fill(step, ""); step.Past != nil || len(step.Links) > 0 {
 			step.Position = p.next()
-			if err := cmp.Or(p.copies.Err(), p.out.Add(ctx, pastPlace, step), p.finish(ctx, step, rest)); err != nil {
+			if err := cmp.Or(p.copies.Err(), p.out.Add(ctx, &source.Record{Place: pastPlace}, step), p.finish(ctx, step, rest)); err != nil {
 				return err
 			}
 		}
@@ -210,7 +210,7 @@ func (p *past) finish(ctx context.Context, first *request, rest string) error {
 		step := &request{Spec: first.Spec, Id: first.Id, SkipUnknown: true, Position: p.next()}
 		rest = p.fill(step, rest)
 		place.Number++
-		if err := cmp.Or(p.copies.Err(), p.out.Add(ctx, place, step)); err != nil {
+		if err := cmp.Or(p.copies.Err(), p.out.Add(ctx, &source.Record{Place: place}, step)); err != nil {
 			return err
 		}
 	}

@@ -116,7 +116,7 @@ func (d *debezium) read(c *change, tr *trail) (record source.Record, before, aft
 		record.Kind = t.snapshotRow(c, known || tr.Past, tr)
 	} else {
 		t.changed()
-		record.EventID = c.id(tr)
+		record.EventID, record.Database = c.id(tr), c.database()
 	}
 	types := d.columnsOf(c.schema)
 	if before, err = types.row(c.before); err != nil {
@@ -199,6 +199,19 @@ func (c *change) time() time.Time {
 		return time.UnixMilli(millis).UTC()
 	}
 	return time.Time{}
+}
+
+// database returns the Record.Database of a change. Only the connector for PostgreSQL is known to give the time of the commit, and
+// only ts_us is fine enough to tell one transaction from the next.
+func (c *change) database() uint32 {
+	if c.origin.Get("connector").Str != "postgresql" || c.origin.Get("ts_us").Int() <= 0 {
+		return 0
+	}
+	server, name := c.origin.Get("name").Str, c.origin.Get("db").Str
+	if server == "" || name == "" {
+		return 0
+	}
+	return source.DatabaseOf(server, name)
 }
 
 // unwrap takes apart what the converter writes with schemas.enable. Other JSON is its own payload.

@@ -269,3 +269,23 @@ func TestMemoryFitsACommit(t *testing.T) {
 		t.Errorf("%d tables are committed as %s", len(m.Tables), m)
 	}
 }
+
+func TestOnlyExactCommitsNameTheirDatabase(t *testing.T) {
+	const postgres = `"connector":"postgresql","name":"main","ts_ms":1700000000123,`
+	for _, tc := range []struct {
+		op, origin string
+		want       uint32
+	}{
+		{"c", postgres + `"ts_us":1700000000123456,"db":"shop","table":"orders"`, source.DatabaseOf("main", "shop")},
+		{"u", postgres + `"ts_us":1700000000123456,"db":"shop","table":"refunds"`, source.DatabaseOf("main", "shop")},
+		{"c", postgres + `"ts_us":1700000000123456,"db":"bank","table":"orders"`, source.DatabaseOf("main", "bank")},
+		{"r", postgres + `"ts_us":1700000000123456,"db":"shop","table":"orders"`, 0},
+		{"c", postgres + `"db":"shop","table":"orders"`, 0},
+		{"c", `"connector":"mysql","name":"main","ts_us":1700000000000000,"db":"shop","table":"orders"`, 0},
+	} {
+		got := newReading(t, "debezium", source.Options{}).next(rowChange(tc.op, 1, "null", `{"id":1}`, tc.origin))
+		if got.JSON == "" || got.Database != tc.want {
+			t.Errorf("%s %s: got %+v, want the database %d", tc.op, tc.origin, got, tc.want)
+		}
+	}
+}

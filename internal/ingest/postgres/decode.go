@@ -219,7 +219,7 @@ func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change
 	d.text = text
 	return ofSink(ctx, d.sink.Put(ctx, source.Record{
 		JSON: string(text), Kind: kind, Key: r.table.Key, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
-		Table: r.table.Name, NewKey: newKey, Incomplete: d.fit.lacks(r.table, kind),
+		Table: r.table.Name, NewKey: newKey, Incomplete: d.fit.lacks(r.table, kind), Database: d.database,
 	}))
 }
 

@@ -16,6 +16,8 @@ import (
 type history struct {
 	system   string
 	timeline uint64
+	// database is the Record.Database of the changes that the session reads.
+	database uint32
 	// walEnd is where the WAL ended when the session began.
 	walEnd pglogrepl.LSN
 	// lift is that of the memo.
@@ -37,7 +39,7 @@ func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {
 	if err != nil {
 		return history{}, fmt.Errorf("identify the server: %w", err)
 	}
-	h := history{system: id.SystemID, timeline: uint64(id.Timeline), walEnd: id.XLogPos}
+	h := history{system: id.SystemID, timeline: uint64(id.Timeline), walEnd: id.XLogPos, database: source.DatabaseOf(id.SystemID, id.DBName)}
 	if id.Timeline == 1 {
 		return h, nil
 	}

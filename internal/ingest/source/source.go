@@ -108,6 +108,8 @@ type Record struct {
 	EventID string
 	// Time is when the event happened, or zero if the source does not know.
 	Time time.Time
+	// Database is set, by DatabaseOf, if the record is a change of a database and Time is that of its commit, to the microsecond.
+	Database uint32
 	// Incomplete says what the record lacks of the Needs. It is mapped as it is, and counted as not checked.
 	Incomplete string
 }

@@ -1,0 +1,37 @@
+package ingest
+
+import (
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// readingsAtOnce is how many readings of commits are allocated together.
+const readingsAtOnce = 256
+
+// commitReadings makes the readings of committed changes, without an allocation for each step. The zero value is ready.
+type commitReadings struct {
+	// last has the newest reading of each kind, and the plain reading that it was made from.
+	last  [allReadings]struct{ plain, made *typesv1.Reading }
+	spare []typesv1.Reading
+}
+
+// of returns the reading plain with the database and the commit of a record. Steps share the result.
+func (c *commitReadings) of(kind int, plain *typesv1.Reading, r *source.Record, eventTime *timestamppb.Timestamp) *typesv1.Reading {
+	var commit int64
+	if eventTime == nil || !eventTime.AsTime().Equal(r.Time) {
+		commit = r.Time.UnixNano()
+	}
+	last := &c.last[kind]
+	if last.plain == plain && last.made.Database == r.Database && last.made.CommitTime == commit {
+		return last.made
+	}
+	if len(c.spare) == 0 {
+		c.spare = make([]typesv1.Reading, readingsAtOnce)
+	}
+	last.plain, last.made, c.spare = plain, &c.spare[0], c.spare[1:]
+	copyShared(last.made, plain)
+	last.made.Database, last.made.CommitTime = r.Database, commit
+	return last.made
+}
