@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -18,6 +19,8 @@ import (
 type chosenVersion struct {
 	version uint64
 	refused string
+	// watermarks are those of the specification, for the steps of spex ingest.
+	watermarks []*statev1.Watermark
 }
 
 // wantedVersion is a specification as a step names it, and whether the step may begin an instance.
@@ -61,6 +64,9 @@ func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chos
 				return nil, err
 			}
 		}
+		if s.Request.GetReading() != nil {
+			v.watermarks = r.node.catalog.machine.Watermarks(wanted.key.Namespace, wanted.key.Name)
+		}
 		if chosen == nil {
 			chosen = chosenVersions{}
 		}
@@ -95,9 +101,10 @@ func (r *replica) prepareVersion(ctx context.Context, key fsm.SpecKey) error {
 }
 
 // complete adds what the leader knows to the command of a step that names its specification.
-func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest, chosen chosenVersions) {
+func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest, level uint32, chosen chosenVersions) {
 	wanted := versionWantedBy(req)
 	v := chosen[wanted]
+	o.SourceBehind = level >= feature.AwaitSources && otherSourceIsBehind(req, v.watermarks)
 	if o.Refused = v.refused; wanted.begins {
 		o.SpecVersion, o.NoMemory = v.version, r.group.NoMemory()
 	}

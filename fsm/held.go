@@ -240,6 +240,9 @@ func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.
 func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
 	st := heldStep{cmd: c, at: s.now, until: s.now + int64(s.causeTimeout(rec))}
+	if st.awaitsSource() {
+		st.until = s.now + int64(sourceHold)
+	}
 	full := len(old.all()) >= MaxHeldOfOne
 	switch {
 	case full && !old.steps[0].openTo(rec, c.GetSpecs()):

@@ -150,6 +150,8 @@ func (m *stepMessages) decodeObservation(raw []byte, names *names) bool {
 		case links:
 			o.Links = append(o.Links, "")
 			o.Links[len(o.Links)-1], ok = Text(f.Bytes)
+		case 15<<3 | Number:
+			o.SourceBehind = f.Value != 0
 		default:
 			return false
 		}

@@ -128,6 +128,8 @@ const (
 	ResetTime = 10
 	// Order: a late step takes its place, and the steps after it are judged again.
 	Order = 10
+	// AwaitSources: a shard holds the record of an unknown instance, instead of skipping it, while another source is behind.
+	AwaitSources = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -84,6 +84,8 @@ func droppedSteps(e *ledger.Entry, why typesv1.Effect) *spexv1.BlindSpot {
 		b.Kind = triage.OutOfOrder
 	case typesv1.Effect_EFFECT_MAYBE_REPEATED:
 		b.Kind = triage.MaybeRepeated
+	case typesv1.Effect_EFFECT_SKIPPED:
+		b.Kind = triage.NeverBegun
 	}
 	if len(e.Recent) > 0 {
 		b.Example.Instance, b.Example.EventTime = e.Recent[0].GetStep().GetKey().GetId(), happened(e.Recent[0])

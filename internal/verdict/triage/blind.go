@@ -39,6 +39,7 @@ const (
 	OutOfOrder     = "out_of_order"
 	MaybeErased    = "maybe_erased"
 	MaybeRepeated  = "maybe_repeated"
+	NeverBegun     = "never_begun"
 )
 
 // Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.

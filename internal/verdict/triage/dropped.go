@@ -14,6 +14,7 @@ func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (
 		{OutOfOrder, "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'."},
 		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
 		{MaybeRepeated, "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table."},
+		{NeverBegun, "Ingest has skipped %s of instances that no source has begun or adopted: give the mapping a state, or begins."},
 	} {
 		var all, mended uint64
 		var newest *spexv1.Occurrence

@@ -160,6 +160,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " dropped as perhaps erased"
 		case MaybeRepeated:
 			clause = wording.Count(count, "step") + " dropped as perhaps repeated"
+		case NeverBegun:
+			clause = wording.Count(count, "step") + " of unknown instances skipped"
 		case ShardSilent:
 			clause = wording.Count(count, "shard") + " did not respond"
 		case OldCatalog:

@@ -2392,11 +2392,14 @@ type Observation struct {
 	Meta       string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
 	EventClock bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// Why the leader has no memory for a new instance; empty if it has. Only the shard knows whether the step begins one.
-	NoMemory      string      `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
-	Reading       *v1.Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
-	Past          *PastPart   `protobuf:"bytes,12,opt,name=past,proto3" json:"past,omitempty"`
-	Once          *v1.Once    `protobuf:"bytes,13,opt,name=once,proto3" json:"once,omitempty"`
-	Links         []string    `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
+	NoMemory string      `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
+	Reading  *v1.Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
+	Past     *PastPart   `protobuf:"bytes,12,opt,name=past,proto3" json:"past,omitempty"`
+	Once     *v1.Once    `protobuf:"bytes,13,opt,name=once,proto3" json:"once,omitempty"`
+	Links    []string    `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
+	// Another source of the specification has not read as far as this record, and may still begin its instance. So the shard holds the
+	// record instead of skipping it. From feature level 10 on.
+	SourceBehind  bool `protobuf:"varint,15,opt,name=source_behind,json=sourceBehind,proto3" json:"source_behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2527,6 +2530,13 @@ func (x *Observation) GetLinks() []string {
 		return x.Links
 	}
 	return nil
+}
+
+func (x *Observation) GetSourceBehind() bool {
+	if x != nil {
+		return x.SourceBehind
+	}
+	return false
 }
 
 // PastPart is a spex.types.v1.Past.
@@ -7011,7 +7021,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\x94\x05\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xb9\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -7029,7 +7039,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\areading\x18\v \x01(\v2\x16.spex.types.v1.ReadingR\areading\x12+\n" +
 	"\x04past\x18\f \x01(\v2\x17.spex.state.v1.PastPartR\x04past\x12'\n" +
 	"\x04once\x18\r \x01(\v2\x13.spex.types.v1.OnceR\x04once\x12\x14\n" +
-	"\x05links\x18\x0e \x03(\tR\x05links\"\x89\x01\n" +
+	"\x05links\x18\x0e \x03(\tR\x05links\x12#\n" +
+	"\rsource_behind\x18\x0f \x01(\bR\fsourceBehind\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +

@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A record that adopts nothing is skipped if its instance is unknown. But while another source of the specification is behind, that
+// source may still begin the instance. So the shard holds the record until the instance begins, or all sources have read past the
+// record. Only the leader knows the watermarks: it marks the record, and proposes the end of the hold.
+
+// sourceHold is the shortest hold of such a record.
+const sourceHold = time.Second
+
+// awaitsSource reports whether a held step waits for the sources of its specification.
+func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
+
+// skipOrHold deals with an observation that finds no instance, and begins none.
+func (s *Shard) skipOrHold(key Key, rec *record, c *statev1.Step, req request) Result {
+	// A source that waited for room would keep its own watermark, and so these holds, from moving. And steps with causes need room too.
+	room := len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
+	switch o := c.GetObservation(); {
+	case !o.GetSourceBehind():
+	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
+		// The source was told that the record is held, so it has not counted it as unchecked.
+		if o.GetMode() == statev1.Observation_MODE_ADOPT || o.GetOnce() != nil && !o.GetOnce().GetEnds() {
+			s.countDropped(key, rec, c, effectSkipped)
+		}
+	case room:
+		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held.After = []string{spec.Initialisation}
+		return s.hold(rec, key, held)
+	}
+	return s.storeNoStep(key, rec, c, req, effectSkipped)
+}
+
+// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step.
+func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
+	return slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool {
+		if !st.awaitsSource() {
+			return false
+		}
+		o := st.cmd.GetObservation()
+		happened := min(st.at, cmp.Or(o.GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
+		return h.Of(SpecKey{Namespace: key.Namespace, Name: o.GetSpec()}) < happened
+	})
+}
