@@ -17,6 +17,10 @@ func (n *Node) LeadsCatalog() bool {
 // Now returns the time of the cluster, also while the clock of this node is off.
 func (n *Node) Now() time.Time { return n.clock.Now() }
 
+// AgreedTime returns the time of this node, and whether the other nodes agree with it so closely that the clocks of callers may be
+// corrected by it.
+func (n *Node) AgreedTime() (time.Time, bool) { return n.clock.Agreed() }
+
 // Note returns what a leader of the catalog has kept under a name, nil if there is nothing.
 func (n *Node) Note(name string) []byte { return n.catalog.machine.Note(name) }
 

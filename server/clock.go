@@ -14,3 +14,11 @@ func (s *Server) clusterTime() time.Time {
 type clusterClock struct{ server *Server }
 
 func (c clusterClock) Now() time.Time { return c.server.clusterTime() }
+
+// agreedTime is rpc.APIOptions.ClusterTime.
+func (s *Server) agreedTime() (time.Time, bool) {
+	if node := s.Node(); node != nil {
+		return node.AgreedTime()
+	}
+	return time.Time{}, false
+}

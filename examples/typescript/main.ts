@@ -12,6 +12,15 @@ const spex = createClient<paths>({
 });
 const namespace = "default";
 
+// With event times, Spex judges steps in the order in which they happened. With the time of sending, it corrects a wrong clock.
+const now = () => new Date().toISOString();
+spex.use({
+  onRequest({ request }) {
+    request.headers.set("Spex-Sent-At", now());
+    return request;
+  },
+});
+
 // A step that deviates is no error: Spex stores it, and the response has its verdict.
 function must<T>({ data, error }: { data?: T; error?: Schemas["google.rpc.Status"] }): T {
   if (data === undefined) throw new Error(`${error?.details?.[0]?.reason}: ${error?.message}`);
@@ -22,7 +31,7 @@ function must<T>({ data, error }: { data?: T; error?: Schemas["google.rpc.Status
 function step(id: string, body: Schemas["spex.v1.InstanceService.TransitionBody"]) {
   return spex.POST("/v1/namespaces/{namespace}/instances/{id}/transitions", {
     params: { path: { namespace, id } },
-    body: { request_id: randomUUID(), ...body },
+    body: { request_id: randomUUID(), event_time: now(), ...body },
   });
 }
 
@@ -45,7 +54,7 @@ must(await spex.POST("/v1/namespaces/{namespace}/specifications", {
 const id = `invoice/${randomUUID()}`;
 show(must(await spex.POST("/v1/namespaces/{namespace}/instances", {
   params: { path: { namespace } },
-  body: { spec: "invoice", id },
+  body: { spec: "invoice", id, event_time: now() },
 })));
 show(must(await step(id, { action: "send", data: { amount: "59.90" } })));
 show(must(await step(id, { to_state: "paid" }))); // Spex finds the action

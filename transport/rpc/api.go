@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/transport/rpc/internal/clocks"
 )
 
 // Backend is what the public API serves: a node of a cluster.
@@ -154,6 +155,9 @@ type APIOptions struct {
 	NewRequestID func() (string, error)
 	// Now is the clock of the latency metrics. Default time.Now.
 	Now func() time.Time
+	// ClusterTime returns the time by which the wrong clocks of callers are corrected, or false while the node cannot vouch for it.
+	// Default: no clock is corrected.
+	ClusterTime func() (time.Time, bool)
 	// ServerOptions are passed to gRPC unchanged, for example for transport credentials.
 	ServerOptions []grpc.ServerOption
 	// AdmitFirst leaves a unary request encoded until its caller is admitted, so that a stranger cannot have one decoded.
@@ -202,6 +206,9 @@ func (o APIOptions) withDefaults() APIOptions {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	if o.ClusterTime == nil {
+		o.ClusterTime = func() (time.Time, bool) { return time.Time{}, false }
+	}
 	return o
 }
 
@@ -224,6 +231,7 @@ type apiServer struct {
 	metrics *apiMetrics
 	slow    *slowRequests
 	crowd   crowd
+	clocks  *clocks.Callers
 	// calls and watches count what is under way.
 	calls, watches places
 	// graphs has an element for each graph that is being drawn.
@@ -236,6 +244,7 @@ type apiServer struct {
 func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	opts = opts.withDefaults()
 	s := &apiServer{backend: backend, opts: opts, metrics: newAPIMetrics(opts.Metrics), slow: &slowRequests{limit: opts.SlowRequest, logger: opts.Logger}, graphs: make(chan struct{}, maxGraphs)}
+	s.clocks = clocks.New(opts.Logger)
 	unary := append([]grpc.UnaryServerInterceptor{s.interceptUnary}, opts.Interceptors...)
 	if c := opts.InProcess; c != nil {
 		c.Addr, c.MaxRequest = guard.InProcess{}, MaxRequestBytes

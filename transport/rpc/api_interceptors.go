@@ -50,6 +50,9 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 	if err := caller.Check(info.FullMethod, req); err != nil {
 		return nil, err
 	}
+	if err := s.correctByHeader(ctx, req); err != nil {
+		return nil, err
+	}
 	if err := s.calls.enter(MaxCalls, "calls under way"); err != nil {
 		return nil, err
 	}

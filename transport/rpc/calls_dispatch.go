@@ -24,6 +24,10 @@ func (t *callStream) begin(data []byte) error {
 	arrived := t.api.opts.Now()
 	t.api.crowd.arrived(t, arrived)
 	room := t.room
+	var correction time.Duration
+	if sent := frames.Number(data, fieldSentAt); sent != 0 {
+		correction = t.api.correction(t.ctx, time.Unix(0, int64(sent)))
+	}
 	var steps []*batch.Step
 	start := func() {
 		for _, part := range batch.Independent(steps) {
@@ -38,7 +42,7 @@ func (t *callStream) begin(data []byte) error {
 	defer start()
 	return t.eachCall(data, start, func(f frames.Frame) {
 		if f.Field != callTransition {
-			t.callInTurn(f, arrived)
+			t.callInTurn(f, arrived, correction)
 			return
 		}
 		req := &spexv1.TransitionRequest{}
@@ -47,6 +51,7 @@ func (t *callStream) begin(data []byte) error {
 			return
 		}
 		t.causes.addTo(req)
+		correctTimes(req, correction)
 		steps = append(steps, &batch.Step{Request: req, Tag: f.Tag})
 	})
 }
@@ -120,13 +125,13 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 }
 
 // callInTurn has a worker answer a call. While other streams are busy too, the call waits for its turn.
-func (t *callStream) callInTurn(f frames.Frame, arrived time.Time) {
+func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction time.Duration) {
 	room := t.room
 	room.enter()
 	call := func() {
 		defer room.leave()
 		defer panics.Recover(t.failAfterPanic)
-		if field, answer, err := t.dispatch(f); err != nil {
+		if field, answer, err := t.dispatch(f, correction); err != nil {
 			t.refuse(f.Tag, err)
 		} else {
 			t.answerOne(f.Tag, field, answer)
@@ -140,16 +145,16 @@ func (t *callStream) callInTurn(f frames.Frame, arrived time.Time) {
 }
 
 // dispatch has the method of the same name answer a call.
-func (t *callStream) dispatch(f frames.Frame) (field protowire.Number, answer proto.Message, err error) {
+func (t *callStream) dispatch(f frames.Frame, correction time.Duration) (field protowire.Number, answer proto.Message, err error) {
 	switch f.Field {
 	case callInit:
-		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f.Message, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
+		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f.Message, correction, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
 		return answerStep, resp, err
 	case callBatch:
-		resp, err := callMethod(t, spexv1.InstanceService_TransitionBatch_FullMethodName, f.Message, &spexv1.TransitionBatchRequest{}, t.api.TransitionBatch)
+		resp, err := callMethod(t, spexv1.InstanceService_TransitionBatch_FullMethodName, f.Message, correction, &spexv1.TransitionBatchRequest{}, t.api.TransitionBatch)
 		return answerBatch, resp, err
 	case callDelete:
-		resp, err := callMethod(t, spexv1.InstanceService_DeleteInstance_FullMethodName, f.Message, &spexv1.DeleteInstanceRequest{}, t.api.DeleteInstance)
+		resp, err := callMethod(t, spexv1.InstanceService_DeleteInstance_FullMethodName, f.Message, correction, &spexv1.DeleteInstanceRequest{}, t.api.DeleteInstance)
 		return answerDelete, resp, err
 	}
 	return 0, nil, &fsm.Error{Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
@@ -158,10 +163,11 @@ func (t *callStream) dispatch(f frames.Frame) (field protowire.Number, answer pr
 
 // callMethod decodes a request, and calls a method with the same deadline, checks and metrics as for
 // a call outside of a stream.
-func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
+func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, correction time.Duration, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
 	if err := decodeCall(data, req); err != nil {
 		return resp, err
 	}
+	correctTimes(req, correction)
 	start, nameless := t.api.opts.Now(), lacksRequestID(req)
 	ctx, cancel := t.api.withDeadline(t.ctx, name)
 	defer cancel()

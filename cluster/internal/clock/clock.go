@@ -21,6 +21,8 @@ const (
 	// it differs more, the node proposes no command that depends on the time, such as a
 	// timeout.
 	MaxOffset = 5 * time.Second
+	// agreedOffset is how far it may differ while the node corrects the clocks of callers. Otherwise the node would make right clocks wrong.
+	agreedOffset = 500 * time.Millisecond
 	// clockEvery is how often a node asks the others for their time. clockPatience is how
 	// long an answer may take: the time in a later answer is too inexact.
 	clockEvery, clockPatience = 2 * time.Second, time.Second
@@ -116,6 +118,16 @@ func (c *Clock) Reliable() bool {
 	defer c.mu.Unlock()
 	_, ok := c.trustedLocked(now, mono)
 	return c.known && ok
+}
+
+// Agreed returns the node's own time, and whether that is within agreedOffset of the median.
+func (c *Clock) Agreed() (time.Time, bool) {
+	now, mono := c.node.Wall(), c.mono()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	trusted, ok := c.trustedLocked(now, mono)
+	offset := c.offset + now.Round(0).Sub(trusted) // the clock may have been set since the measurement
+	return now, ok && c.measured && offset.Abs() <= agreedOffset
 }
 
 // Status returns how far the clock is ahead of the median, or nil before the first

@@ -218,3 +218,20 @@ func TestMeasureOnce(t *testing.T) {
 	l.MeasureOnce(t.Context())
 	l.want(t, "a later election asks nobody", false, 0)
 }
+
+func TestANodeVouchesOnlyForTheTimeOfItsPeers(t *testing.T) {
+	l := newClockLab("b", "c")
+	want := func(when string, want bool) {
+		t.Helper()
+		if _, agreed := l.Agreed(); agreed != want {
+			t.Errorf("%s: agreed is %t", when, agreed)
+		}
+	}
+	want("before a measurement", false)
+	l.Measure(t.Context())
+	want("with a right clock", true)
+	l.ahead[""] = 2 * time.Second
+	want("after the clock was set", false)
+	l.Measure(t.Context())
+	want("after the next measurement", false)
+}

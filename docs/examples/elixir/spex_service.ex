@@ -140,10 +140,15 @@ defmodule SpexService do
     for {_, pid, _, _} <- PartitionSupervisor.which_children(__MODULE__), is_pid(pid), do: Agent.get(pid, & &1, :infinity)
   end
 
-  defp init(spec, id, meta, initial_state),
-    do: post("/instances", %{spec: text(spec), id: text(id), meta: texts(meta), initial_state: text(initial_state || "")})
+  defp init(spec, id, meta, initial_state) do
+    body = %{spec: text(spec), id: text(id), meta: texts(meta), initial_state: text(initial_state || ""), event_time: now()}
+    post("/instances", body)
+  end
 
-  defp step(id, action, state), do: post(path(id) <> "/transitions", %{action: text(action), to_state: text(state)})
+  defp step(id, action, state),
+    do: post(path(id) <> "/transitions", %{action: text(action), to_state: text(state), event_time: now()})
+
+  defp now, do: DateTime.to_iso8601(DateTime.utc_now())
 
   defp delete(id, query) do
     url = url(path(id), [request_id: request_id()] ++ query)
@@ -242,7 +247,9 @@ defmodule SpexService do
 
   defp request(method, request, patience_ends, pause) do
     left = patience_ends - System.monotonic_time(:millisecond)
-    answer = :httpc.request(method, request, [timeout: max(left, 1)], body_format: :binary)
+    # Each attempt has the time of its sending, so that the service can correct the event times of a wrong clock.
+    headers = [{~c"spex-sent-at", String.to_charlist(now())} | elem(request, 1)]
+    answer = :httpc.request(method, put_elem(request, 1, headers), [timeout: max(left, 1)], body_format: :binary)
 
     if may_work_later?(answer) and System.monotonic_time(:millisecond) + 2 * pause < patience_ends do
       Process.sleep(div(pause, 2) + :rand.uniform(pause))

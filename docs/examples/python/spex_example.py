@@ -4,7 +4,7 @@
     spex dev                                        # in another terminal
     python3 docs/examples/python/spex_example.py    # or with another address as its argument
 """
-import json, os, random, sys, time, urllib.error, urllib.parse, urllib.request, uuid
+import datetime, json, os, random, sys, time, urllib.error, urllib.parse, urllib.request, uuid
 
 BASE = (sys.argv[1] if len(sys.argv) > 1 else "http://127.0.0.1:7380") + "/v1/namespaces/default"
 
@@ -22,13 +22,19 @@ def request_id():
     return str(uuid.UUID(int=value & ~(0xF << 76) & ~(0x3 << 62) | 0x7 << 76 | 0x2 << 62))
 
 
+def now():
+    return datetime.datetime.now(datetime.timezone.utc).isoformat()
+
+
 def call(method, path, body=None, patience=10.0):
     """Retries what may work later; what is sent again has the same request id."""
     data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
     end, pause = time.monotonic() + patience, 0.02
     while True:
         try:
-            request = urllib.request.Request(BASE + path, data, {"Content-Type": "application/json"}, method=method)
+            # Each attempt has the time of its sending, so that Spex can correct the event times of a wrong clock.
+            headers = {"Content-Type": "application/json", "Spex-Sent-At": now()}
+            request = urllib.request.Request(BASE + path, data, headers, method=method)
             with urllib.request.urlopen(request, timeout=patience) as response:
                 return json.load(response)
         except urllib.error.HTTPError as e:
@@ -42,9 +48,9 @@ def call(method, path, body=None, patience=10.0):
 
 
 def run(order, steps):
-    call("POST", "/instances", {"spec": "order", "id": order, "request_id": request_id()})
+    call("POST", "/instances", {"spec": "order", "id": order, "event_time": now(), "request_id": request_id()})
     for seq, (action, state) in enumerate(steps, start=2):
-        step = {"action": action, "to_state": state, "expected_seq": seq, "request_id": request_id()}
+        step = {"action": action, "to_state": state, "expected_seq": seq, "event_time": now(), "request_id": request_id()}
         answer = call("POST", "/instances/" + urllib.parse.quote(order, safe="") + "/transitions", step)
         print(order, seq, action, "->", state, answer["conformance"])
         if answer["explanation"]:

@@ -98,6 +98,17 @@ func Split(data []byte, f func(Frame) error) error {
 	})
 }
 
+// Number returns a field of a stream message that holds a number, or 0. Split reports a message that is malformed.
+func Number(data []byte, number protowire.Number) (n uint64) {
+	_ = fields(data, func(field protowire.Number, value uint64, _ []byte) error {
+		if field == number {
+			n = value
+		}
+		return nil
+	})
+	return n
+}
+
 // fields calls f for each field that holds a number or bytes; message is nil for a number.
 func fields(data []byte, f func(field protowire.Number, value uint64, message []byte) error) error {
 	for len(data) > 0 {

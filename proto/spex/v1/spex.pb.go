@@ -1925,8 +1925,11 @@ func (x *TransitionBatchResponse) GetResults() []*TransitionResult {
 }
 
 type CallsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Calls         []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Calls []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	// The sender's clock when it sent the message, in Unix nanoseconds, or 0. It does for these calls what the header spex-sent-at does
+	// for a call of its own: if the clock is wrong, the node corrects the event times.
+	SentAt        int64 `protobuf:"varint,2,opt,name=sent_at,json=sentAt,proto3" json:"sent_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1966,6 +1969,13 @@ func (x *CallsRequest) GetCalls() []*Call {
 		return x.Calls
 	}
 	return nil
+}
+
+func (x *CallsRequest) GetSentAt() int64 {
+	if x != nil {
+		return x.SentAt
+	}
+	return 0
 }
 
 // Call is one call on a stream. It has the same effect as the method of the same name.
@@ -11026,9 +11036,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05error\x18\x03 \x01(\v2\x1a.spex.types.v1.ErrorDetailH\x00R\x05errorB\t\n" +
 	"\aoutcome\"N\n" +
 	"\x17TransitionBatchResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"3\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"L\n" +
 	"\fCallsRequest\x12#\n" +
-	"\x05calls\x18\x01 \x03(\v2\r.spex.v1.CallR\x05calls\"\x88\x02\n" +
+	"\x05calls\x18\x01 \x03(\v2\r.spex.v1.CallR\x05calls\x12\x17\n" +
+	"\asent_at\x18\x02 \x01(\x03R\x06sentAt\"\x88\x02\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\x04R\x03tag\x12<\n" +
 	"\n" +
