@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 )
 
 // Defaults of the fields of Async.
@@ -17,6 +18,8 @@ const (
 	DefaultMaxDirBytes = 64 << 20
 	// MinDirBytes is the smallest Async.MaxDirBytes.
 	MinDirBytes = 1 << 20
+	// DefaultBeginWait is how long a step waits for the beginning of its instance.
+	DefaultBeginWait = 2 * time.Minute
 )
 
 // ErrFull is returned by InitAsync and TransitionAsync when there is no room for the call. Without
@@ -65,6 +68,14 @@ type Async struct {
 	// MaxRefusedBytes is the maximum size of the file of refused calls in Dir; 0 means as much as MaxDirBytes. When
 	// the file is full, its oldest quarter is dropped, counted and logged.
 	MaxRefusedBytes int64
+
+	// BeginWait is how long a step with an event time waits if its instance has not begun, since another program may still be
+	// sending the beginning. Then the step fails with ErrInstanceNotFound. The later calls of its instance wait behind the step,
+	// except a beginning. Up to 64 times Buffer such calls take no room in the buffer.
+	//
+	// 0 means DefaultBeginWait, which Flush shortens to a second, or to 15 seconds after an outage. Flush does not shorten any other
+	// value. With a negative value, the step fails at once. At Close it stays in Dir, or else fails.
+	BeginWait time.Duration
 }
 
 // withDefaults returns a copy with every default filled in.
@@ -106,6 +117,8 @@ type AsyncStats struct {
 	// WaitingFor is the last error that made a call wait, such as an expired token. It is empty once all such calls
 	// have ended.
 	WaitingFor string
+	// NotBegun is how many instances have a step that waits for their beginning; see Async.BeginWait.
+	NotBegun int
 }
 
 // AsyncStats returns the counters of InitAsync and TransitionAsync.
@@ -121,6 +134,7 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 //
 // A call fails only if it is wrong itself, or names something that does not exist. It waits, for however long, during an
 // outage and for what an operator can mend: a token, a certificate, a lack of room, a cluster that is not restored yet.
+// A step waits for the beginning of its instance for Async.BeginWait.
 //
 // When Async.Buffer calls already wait for an answer, InitAsync waits for room until ctx ends. But
 // when the buffer is full and no server takes calls, InitAsync returns ErrFull at once. The client then
@@ -130,6 +144,7 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 //
 // The event time of the step is the time of this call, unless WithEventTime is given, so that a
 // step that is sent late states when it happened, and withdraws the finding about a deadline that it met.
+// If the clock of this machine is more than a second off the cluster's, the client corrects that time, and logs a warning.
 func (c *Client) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := c.requests().stamped().init(spec, id, opts)
 	c.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)

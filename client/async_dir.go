@@ -40,9 +40,12 @@ func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) erro
 			continue
 		}
 		continues = continues || sc.pinned || sc.step != nil && q.chains[sc.key()] == nil
-		if chain := q.putLocked(sc.key(), &asyncCall{entry: e}); chain != nil {
+		if chain := q.putLocked(sc.key(), &asyncCall{entry: e, begins: sc.isBeginning()}); chain != nil {
 			first = append(first, chain)
 		}
+	}
+	if len(entries) > 0 {
+		q.outage.noteFailure()
 	}
 	loaded(continues)
 	for _, chain := range first {
@@ -60,7 +63,8 @@ const (
 )
 
 // encode returns the stored form of a call: its kind, its wait for a verdict (0 for none, else
-// the limit in nanoseconds plus 1), and the request.
+// the limit in nanoseconds plus 1), and the request. If the event time is unchecked, the number ends with a needless byte 0,
+// which earlier releases pass over.
 func (c stepCall) encode() ([]byte, error) {
 	b := append(make([]byte, 0, 160), storedStep)
 	if c.pinned {
@@ -72,7 +76,12 @@ func (c stepCall) encode() ([]byte, error) {
 	if c.wait.on {
 		n = uint64(max(0, c.wait.max)) + 1
 	}
-	b, err := proto.MarshalOptions{}.MarshalAppend(binary.AppendUvarint(b, n), c.request())
+	b = binary.AppendUvarint(b, n)
+	if !c.unchecked.IsZero() && len(b) <= binary.MaxVarintLen64 {
+		b[len(b)-1] |= 0x80
+		b = append(b, 0)
+	}
+	b, err := proto.MarshalOptions{}.MarshalAppend(b, c.request())
 	if err != nil {
 		return nil, unsendable(err)
 	}
@@ -99,7 +108,11 @@ func decodeCall(b []byte) (c stepCall, err error) {
 	default:
 		return c, fmt.Errorf("client: a stored call is of the unknown kind %q", b[0])
 	}
-	return c, proto.Unmarshal(b[1+size:], c.request())
+	err = proto.Unmarshal(b[1+size:], c.request())
+	if size > 1 && b[size] == 0 {
+		c.unchecked = c.request().GetEventTime().AsTime()
+	}
+	return c, err
 }
 
 // whole returns the call with its request. If the call is stored in a directory, whole decodes it.

@@ -56,7 +56,7 @@ func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, un
 		if err != nil {
 			return nil, err
 		}
-		seq, found, err := findStep(ctx, b, req, calledAt(sc.step), in.GetInstance().GetSeq(), after)
+		seq, found, err := findStep(ctx, b, req, sc.timeSlack(), calledAt(sc.step), in.GetInstance().GetSeq(), after)
 		if err != nil {
 			return nil, err
 		}
@@ -76,6 +76,19 @@ func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, un
 	}
 }
 
+// timeSlack returns by how much the event time of a call may differ from the one that an earlier process has sent. Each process finds
+// a slightly different correction for a wrong clock.
+func (c stepCall) timeSlack() time.Duration {
+	if c.unchecked.IsZero() || c.unchecked.Equal(c.request().GetEventTime().AsTime()) {
+		return 0
+	}
+	return protocol.WrongClock
+}
+
+func sameTime(s *spexv1.Step, req stepRequest, slack time.Duration) bool {
+	return s.GetEventTime() != nil && s.GetEventTime().AsTime().Sub(req.GetEventTime().AsTime()).Abs() <= slack
+}
+
 // calledAt returns the time at which the program called TransitionAsync: the request id has it. The
 // event time may be another one, even in the future.
 func calledAt(req *spexv1.TransitionRequest) time.Time {
@@ -88,7 +101,7 @@ func calledAt(req *spexv1.TransitionRequest) time.Time {
 // findStep looks for a step in the history of its instance, and returns the sequence number of the
 // step. If the step is missing, it returns the number that the next step will get. If the history
 // does not reach back far enough to decide, it returns 0.
-func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest, called time.Time, last, after uint64) (seq uint64, found bool, err error) {
+func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest, slack time.Duration, called time.Time, last, after uint64) (seq uint64, found bool, err error) {
 	next, old := last+1, false
 	for s, err := range b.History(ctx, req.Id, namespaceOf(req), NewestFirst(), PageSize(100)) {
 		if err != nil {
@@ -99,11 +112,11 @@ func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest
 		}
 		at := s.GetTime().AsTime()
 		switch {
-		case s.GetSeq() == 1 && after == 0 && protocol.MayBegin(req) && proto.Equal(s.GetEventTime(), req.EventTime):
+		case s.GetSeq() == 1 && after == 0 && protocol.MayBegin(req) && sameTime(s, req, slack):
 			return 1, true, nil // the step has begun the instance
 		case s.GetSeq() <= max(after, 1), at.Before(called.Add(-maxSkew)):
 			return next, false, nil // s and all steps before it are too old to be the step of req
-		case s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) && (req.Action == "" || s.GetAction() == req.Action) && (req.ToState == "" || s.GetState() == req.ToState) &&
+		case sameTime(s, req, slack) && (req.Action == "" || s.GetAction() == req.Action) && (req.ToState == "" || s.GetState() == req.ToState) &&
 			maps.Equal(s.GetData(), req.Data):
 			return s.GetSeq(), true, nil
 		}
@@ -133,7 +146,7 @@ func lateInit(ctx context.Context, b asyncBackend, ic stepCall, unknown error) (
 		if herr != nil {
 			return nil, herr
 		}
-		if s.GetSeq() == 1 && s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) {
+		if s.GetSeq() == 1 && sameTime(s, req, ic.timeSlack()) {
 			return &spexv1.StepResponse{
 				Namespace: req.Namespace, Id: req.Id, Seq: 1, Action: s.GetAction(), State: s.GetState(), Verdict: s.GetVerdict(),
 				Judgement: s.GetJudgement(), RunViolation: s.GetRunViolation(), Spec: req.Spec, Duplicate: true,

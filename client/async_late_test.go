@@ -73,7 +73,7 @@ func TestFindLateStep(t *testing.T) {
 			}
 			p.steps = append(p.steps, s)
 		}
-		if seq, found, err := findStep(t.Context(), p, req, calledAt(req), 10, 0); seq != tt.want || found != (tt.want == 7) || err != nil {
+		if seq, found, err := findStep(t.Context(), p, req, 0, calledAt(req), 10, 0); seq != tt.want || found != (tt.want == 7) || err != nil {
 			t.Errorf("%s: step %d, found=%t, %v; want %d", tt.name, seq, found, err, tt.want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -25,6 +26,8 @@ type outage struct {
 	answers  atomic.Uint64
 	underWay atomic.Int64
 	probing  atomic.Bool // set while probeForOutage runs
+	// lastFailure is when calls were last held up, and nil if never.
+	lastFailure atomic.Pointer[time.Time]
 
 	mu sync.Mutex // guards the fields below
 	// on is set during an outage, and begun is then closed.
@@ -41,6 +44,9 @@ type outage struct {
 // noteAttempt records the outcome of an attempt; e is nil when it succeeded.
 func (o *outage) noteAttempt(e *Error, async bool) {
 	if e != nil {
+		if e.Temporary() {
+			o.noteFailure()
+		}
 		switch e.Reason {
 		case typesv1.Reason_REASON_NO_LEADER, typesv1.Reason_REASON_UNAVAILABLE:
 			if async && (e.Is(ErrNoLeader) || e.Attempts >= unavailableAttempts) {
@@ -55,6 +61,8 @@ func (o *outage) noteAttempt(e *Error, async bool) {
 	o.answers.Add(1)
 	o.change(func() { o.silent, o.leaderless = false, 0 })
 }
+
+func (o *outage) noteFailure() { o.lastFailure.Store(new(time.Now())) }
 
 // change calls the function what, which changes silent, stuck or leaderless. Then it decides whether there
 // is an outage.

@@ -55,6 +55,7 @@ type asyncQueue struct {
 	// ready has the instances whose next call may begin, in order.
 	ready   []*asyncChain
 	waiting waitingRoom
+	unbegun unbegun
 	workers int
 	handed  uint64 // calls that were queued
 	left    int    // queued calls that have no answer
@@ -78,6 +79,8 @@ type asyncCall struct {
 	entry *spool.Entry
 	// next is the call behind this one. The mutex of the queue guards it.
 	next *asyncCall
+	// begins is set if the call is the beginning of its instance, and outside once it takes no room in the buffer.
+	begins, outside bool
 }
 
 // asyncChain has the calls of one instance without an answer, in order. The mutex of the queue guards last; all
@@ -93,6 +96,8 @@ type asyncChain struct {
 	// not be stored when the step before it is missing.
 	failed      error
 	skipThrough uint64
+	// begin is nil unless the cluster has said that the instance has not begun. The mutex of the queue guards it.
+	begin *beginWait
 }
 
 // flush is a call of Flush that waits for the queued calls with a seq of at most upTo.
@@ -133,7 +138,7 @@ func (q *asyncQueue) take(ctx context.Context, sc stepCall) (_ *asyncChain, err 
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	call := &asyncCall{}
+	call := &asyncCall{begins: sc.isBeginning()}
 	switch {
 	case q.closed:
 		return nil, ErrClosed
@@ -188,6 +193,10 @@ func (q *asyncQueue) putLocked(key instanceKey, call *asyncCall) *asyncChain {
 	call.seq = q.handed
 	if chain := q.chains[key]; chain != nil {
 		chain.last.next, chain.last = call, call
+		if chain.begin != nil {
+			chain.begin.next = time.Time{} // the call may be the beginning, or follow from it
+			q.leaveBufferLocked(call)
+		}
 		return nil
 	}
 	chain := &asyncChain{key: key, first: call, last: call}
@@ -204,9 +213,12 @@ func (q *asyncQueue) doneLocked(call *asyncCall, stored bool) {
 	} else {
 		q.count.Failed++
 	}
-	if call.entry != nil {
+	switch {
+	case call.entry != nil:
 		q.spool.Done(call.entry)
-	} else {
+	case call.outside:
+		q.unbegun.outside--
+	default:
 		<-q.room
 	}
 	q.flushes = slices.DeleteFunc(q.flushes, func(f *flush) bool {
@@ -240,6 +252,8 @@ func (q *asyncQueue) flush(ctx context.Context) error {
 		return err // the calls without an answer wait in the directory
 	case q.waiting.why != nil:
 		return fmt.Errorf("client: flush: %w; calls wait because of: %w", err, q.waiting.why)
+	case len(q.unbegun.chains) > 0:
+		return fmt.Errorf("client: flush: %w; steps wait for the beginnings of their instances, such as %q", err, q.unbegun.chains[0].key.id)
 	}
 	return fmt.Errorf("client: flush: %w", err)
 }
@@ -274,6 +288,7 @@ func (q *asyncQueue) stats() AsyncStats {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.count
+	s.NotBegun = len(q.unbegun.chains) + q.unbegun.trying
 	if s.Waiting = q.left; q.waiting.why != nil {
 		s.WaitingFor = q.waiting.why.Error()
 	}
@@ -303,6 +318,7 @@ func (q *asyncQueue) close() error {
 				q.lose(call, call == chain.first && chain.doubt)
 			}
 		}
+		q.refuseUnbegun()
 		return nil
 	}
 	lost, err := q.spool.Close()
@@ -314,8 +330,12 @@ func (q *asyncQueue) close() error {
 
 // lose ends a call that is only in memory when the queue is closed. doubt is set if it may have been applied.
 func (q *asyncQueue) lose(call *asyncCall, doubt bool) {
-	sc := call.whole()
-	_ = q.callHandler(sc, nil, named(GivenUp(ErrClosed, !doubt), sc.request().GetRequestId()))
+	q.endAtClose(call, named(GivenUp(ErrClosed, !doubt), call.whole().request().GetRequestId()))
+}
+
+// endAtClose ends a call with an error, once the workers have ended.
+func (q *asyncQueue) endAtClose(call *asyncCall, err error) {
+	_ = q.callHandler(call.whole(), nil, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.doneLocked(call, false)

@@ -40,6 +40,9 @@ func (q *asyncQueue) setAside(chain *asyncChain, err error) *asyncChain {
 	if chain.waited {
 		w.trying--
 	}
+	q.endTryLocked(chain.begin)
+	chain.begin = nil // an outage also holds up the beginning, so the wait for it starts anew
+	q.outage.noteFailure()
 	chain.waited, chain.doubt = true, chain.doubt || !e.NotApplied
 	w.chains, w.why = append(w.chains, chain), err
 	if w.inARow++; w.inARow >= min(len(q.chains), q.opts.Workers) {

@@ -58,7 +58,7 @@ func (q *asyncQueue) launch(chain *asyncChain, sc stepCall) bool {
 	q.outage.underWay.Add(1)
 	launched := q.backend.launchStep(q.ctx, sc, func(resp *spexv1.StepResponse, err error) {
 		q.outage.underWay.Add(-1)
-		if err := cmp.Or(err, rejection(resp)); err != nil || q.handler != nil && deviates(resp) {
+		if err := cmp.Or(err, rejection(resp)); err != nil || q.handler != nil && (deviates(resp) || dropped(resp)) {
 			go func() { q.work(q.settle(chain, sc, resp, err), true) }()
 			return
 		}
@@ -80,6 +80,11 @@ func (q *asyncQueue) settle(chain *asyncChain, sc stepCall, resp *spexv1.StepRes
 	if resp == nil && !isDeviation(err) {
 		if !skip && !q.impatient && needsRetry(err) {
 			return q.setAside(chain, err)
+		}
+		if !skip && mayAwaitBeginning(chain, sc, err) {
+			if next, waits := q.awaitBeginning(chain, err); waits {
+				return next
+			}
 		}
 		e := fromRPC(err)
 		if chain.doubt && !skip {
@@ -108,6 +113,7 @@ func (q *asyncQueue) advance(chain *asyncChain, resp *spexv1.StepResponse, faile
 		chain.failed, chain.skipThrough = failed, chain.last.seq
 	}
 	q.gotThroughLocked(chain)
+	q.endBeginWaitLocked(chain, resp != nil)
 	q.doneLocked(chain.first, resp != nil)
 	switch chain.first = chain.first.next; {
 	case chain.first == nil:

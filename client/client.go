@@ -37,6 +37,7 @@ type Client struct {
 	stepper
 	home  home
 	links callLinks
+	clock *ownClock
 
 	// endings has empty channels for flight.ended.
 	endings sync.Pool
@@ -91,6 +92,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c.links = callLinks{c: c, byAddress: map[string]*linkSlot{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}
+	c.clock = newOwnClock(opts.now, alarm)
 	c.home = home{c: c, changed: signal.NewWake()}
 	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)
 	if err := c.async.open(opts.Logger, c.home.open); err != nil {

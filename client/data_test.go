@@ -120,7 +120,7 @@ func TestWaitingStepsKeepDataAndTime(t *testing.T) {
 			}
 			if dir != "" {
 				c.Close()
-				node.script = []fault{reason(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND)}
+				node.script = []fault{reason(typesv1.Reason_REASON_INVALID_ARGUMENT)}
 				c = open()
 			}
 			defer c.Close()
@@ -157,7 +157,7 @@ func TestALateStepIsNotTakenForOneWithOtherData(t *testing.T) {
 		}
 		for amount, want := range map[string]uint64{"5": 2, "6": 3} {
 			req.Data = map[string]string{"amount": amount}
-			if seq, _, err := findStep(t.Context(), c, req, time.Now(), 2, 0); seq != want {
+			if seq, _, err := findStep(t.Context(), c, req, 0, time.Now(), 2, 0); seq != want {
 				t.Errorf("amount %s: seq %d, %v", amount, seq, err)
 			}
 		}

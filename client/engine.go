@@ -109,6 +109,7 @@ func NewManager(engine Engine, opts ManagerOptions) (Manager, error) {
 	m.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: m.exchangeStep, beforePoll: func(context.Context, int) {}}
 	m.async = newAsyncQueue(ctx, async, opts.Handler, m, alarm)
 	m.async.impatient = async.Dir == ""
+	m.async.unbegun.alone = true
 	if err := m.async.open(opts.Logger, func(bool) {}); err != nil {
 		cancel()
 		return nil, err

@@ -50,6 +50,8 @@ type flight struct {
 	resp proto.Message
 	// begun is when Options.Timeout began.
 	begun time.Time
+	// unchecked is the event time of a single step, as in stepCall.
+	unchecked time.Time
 	// part is set for a batch.
 	part *batchPart
 	// link is nil if the request must be an ordinary call. tag names the request on it.
@@ -68,8 +70,16 @@ func (c *Client) stepFlight(ctx context.Context, sc stepCall) *flight {
 		m = methodInit
 	}
 	f := c.newFlight(ctx, m, sc.request(), &spexv1.StepResponse{}, c.links.find(ctx, sc.key()))
-	f.requestID = sc.request().GetRequestId()
+	f.requestID, f.unchecked = sc.request().GetRequestId(), sc.unchecked
 	return f
+}
+
+// timed returns the request and its unchecked time, for ownClock.
+func (f *flight) timed() stepCall {
+	sc := stepCall{unchecked: f.unchecked}
+	sc.init, _ = f.req.(*spexv1.InitInstanceRequest)
+	sc.step, _ = f.req.(*spexv1.TransitionRequest)
+	return sc
 }
 
 func (c *Client) newFlight(ctx context.Context, m *method, req, resp proto.Message, link *callLink) *flight {
@@ -120,6 +130,10 @@ func (f *flight) board() bool {
 	}
 	// A request must not wait in a link that is still opening: it would leave even if its caller has given up by then.
 	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() || !f.link.strict.Load() && protocol.NeedsStrict(f.req) {
+		f.next = f.link.ep
+		return false
+	}
+	if !f.c.clock.correctAtOnce(f.timed()) {
 		f.next = f.link.ep
 		return false
 	}
@@ -187,6 +201,9 @@ func (f *flight) repeat() error {
 			if err := f.c.home.admitSteps(ctx, ep, f.link); err != nil {
 				return false, err
 			}
+		}
+		if err := f.c.clock.correct(ctx, ep, f.timed()); err != nil {
+			return false, err
 		}
 		if begin, ok := f.req.(*spexv1.InitInstanceRequest); ok {
 			begin.MinCatalogIndex = f.c.CatalogIndex() // a new cluster may never reach the index of the former one

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,6 +19,12 @@ type Event struct {
 	// ErrRuleOverdue, or is nil. It is Withdrawn, with a nil Err, when a late step shows that an earlier
 	// Timeout or Overdue was wrong. For these, and for the timeouts of states, Response describes
 	// the step that began the wait, and its Findings have the details.
+	//
+	// It is also Withdrawn when a late step has taken its place, and a step that was forbidden or broke a rule turns out to be
+	// correct. ID and Response.Seq name that step, whichever program has sent it, and its Finding has Revised set.
+	//
+	// Operation is Dropped, with a nil Err, when a step came too late to take its place. The step is not stored, and its
+	// instance counts as not checked. The manager ignores what the handler returns for it.
 	Operation string
 	// Async is set when no caller waits for the result.
 	Async bool
@@ -26,7 +33,7 @@ type Event struct {
 	Spec string
 	// ID is the identifier of the instance; empty for DeleteMatching.
 	ID string
-	// Action is empty unless the operation is Transition. State is the state that the step
+	// Action is empty unless the operation is Transition, Dropped, or Withdrawn for a revised step. State is the state that the step
 	// leads to; it is empty for an Init into the specification's initial state.
 	Action, State string
 	// Response is nil when nothing was stored, and for Delete.
@@ -64,6 +71,11 @@ type Handler func(ctx context.Context, e *Event) error
 // decide calls the handler, if there is one, when the call failed or its step deviates. It
 // returns the error of the call.
 func (h Handler) decide(ctx context.Context, e Event, err error) error {
+	if h != nil && err == nil && dropped(e.Response) {
+		e.Operation, e.Async, e.Spec = "Dropped", isAsync(ctx), cmp.Or(e.Spec, e.Response.GetSpec())
+		_ = h(ctx, new(e))
+		return nil
+	}
 	if h == nil || err == nil && !deviates(e.Response) {
 		return err
 	}
@@ -73,6 +85,9 @@ func (h Handler) decide(ctx context.Context, e Event, err error) error {
 	e.Async, e.Err = isAsync(ctx), err
 	return h(ctx, new(e)) // a copy, so that e needs no allocation when all is well
 }
+
+// dropped reports whether a step came too late to take its place.
+func dropped(r *spexv1.StepResponse) bool { return r.GetEffect() == EffectOutOfOrder }
 
 // asyncMark is the context key of asynchronous calls. Its value states whether the calls can wait
 // in a directory.

@@ -116,8 +116,8 @@ func TestWaitingStepsUseTheirLink(t *testing.T) {
 		for range 10 {
 			check(t, c.TransitionAsync(t.Context(), "x", "pay", ""))
 		}
-		if check(t, c.Flush(t.Context())); ordinary.Load() != 2 {
-			t.Errorf("%d ordinary calls, want the check and the first step", ordinary.Load())
+		if check(t, c.Flush(t.Context())); ordinary.Load() != 3 {
+			t.Errorf("%d ordinary calls, want the checks of the cluster and the clock, and the first step", ordinary.Load())
 		}
 	})
 }

@@ -58,15 +58,21 @@ type StepOrInitOption interface {
 
 type eventTimeOption time.Time
 
-func (o eventTimeOption) applyInit(c *stepCall) {
-	c.init.EventTime = timestamppb.New(time.Time(o))
-}
+func (o eventTimeOption) applyInit(c *stepCall) { o.applyStep(c) }
 func (o eventTimeOption) applyStep(c *stepCall) {
-	c.step.EventTime = timestamppb.New(time.Time(o))
+	t := time.Time(o)
+	c.setEventTime(t)
+	c.unchecked = time.Time{}
+	if fromOwnClock(t) {
+		c.unchecked = t
+	}
 }
 
 // WithEventTime sets when the step happened. Rules read this time. Deadlines pass by the clock of the cluster, but a
 // step that arrives late withdraws the finding if its event time was in time.
+//
+// If the clock of this machine is wrong, the client corrects a time that comes from time.Now, also by way of Add. It sends any other
+// time as it is, such as one from a database or a message, and one that has passed through UTC, In, Round or Truncate.
 func WithEventTime(t time.Time) StepOrInitOption { return eventTimeOption(t) }
 
 type verdictWaitOption time.Duration
@@ -198,7 +204,8 @@ func (c *Client) completeInit(ctx context.Context, sc stepCall) error {
 // afterwards. When the error policy rejects the verdict, Transition returns the response
 // together with a *DeviationError; the step is stored all the same.
 //
-// One of action and state may be empty: the specification then determines it.
+// One of action and state may be empty: the specification then determines it. The step of an instance that has not begun fails
+// with ErrInstanceNotFound. With WithAfter(Begin), the cluster holds it instead.
 func (c *Client) Transition(ctx context.Context, id, action, state string, opts ...StepOption) (*spexv1.StepResponse, error) {
 	return c.record(ctx, c.requests().step(id, action, state, opts))
 }

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"time"
 
 	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/model"
@@ -173,10 +172,12 @@ type requests struct {
 	newRequestID func() string
 	// stamp sets the event time of requests that have none to the current time.
 	stamp bool
+	// clock is nil for an engine in this process.
+	clock *ownClock
 }
 
 func (c *Client) requests() requests {
-	return requests{namespace: c.opts.Namespace, catalogIndex: c.CatalogIndex(), newRequestID: c.opts.NewRequestID}
+	return requests{namespace: c.opts.Namespace, catalogIndex: c.CatalogIndex(), newRequestID: c.opts.NewRequestID, clock: c.clock}
 }
 
 // stamped returns a builder whose requests have the time at which they were built.
@@ -193,9 +194,7 @@ func (r requests) init(spec, id string, opts []InitOption) stepCall {
 	if ic.init.RequestId == "" {
 		ic.init.RequestId = r.newRequestID()
 	}
-	if r.stamp && ic.init.EventTime == nil {
-		ic.init.EventTime = timestamppb.Now()
-	}
+	r.completeTime(&ic)
 	return ic
 }
 
@@ -207,10 +206,21 @@ func (r requests) step(id, action, state string, opts []StepOption) stepCall {
 	if sc.step.RequestId == "" {
 		sc.step.RequestId = r.newRequestID()
 	}
-	if r.stamp && sc.step.EventTime == nil {
-		sc.step.EventTime = timestamppb.Now()
-	}
+	r.completeTime(&sc)
 	return sc
+}
+
+// completeTime stamps a call if that is wanted, and corrects a time that comes from the clock of this machine.
+func (r requests) completeTime(sc *stepCall) {
+	if r.stamp && sc.request().GetEventTime() == nil {
+		now := time.Now
+		if r.clock != nil {
+			now = r.clock.now
+		}
+		sc.unchecked = now()
+		sc.setEventTime(sc.unchecked)
+	}
+	r.clock.settle(sc)
 }
 
 func (r requests) delete(id string, opts []DeleteOption) *spexv1.DeleteInstanceRequest {

@@ -35,7 +35,7 @@ const (
 	EffectSkipped = typesv1.Effect_EFFECT_SKIPPED
 	// EffectForgotten: the instance was deleted.
 	EffectForgotten = typesv1.Effect_EFFECT_FORGOTTEN
-	// EffectOutOfOrder: a step of spex ingest is dropped, since the instance has taken a later one.
+	// EffectOutOfOrder: the step is dropped, since the instance has taken a later one, and it cannot take its place before that.
 	EffectOutOfOrder = typesv1.Effect_EFFECT_OUT_OF_ORDER
 	// EffectMaybeErased: a step of spex ingest is dropped, since it may be of an erased instance.
 	EffectMaybeErased = typesv1.Effect_EFFECT_MAYBE_ERASED

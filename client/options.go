@@ -96,7 +96,7 @@ type Options struct {
 	// DeleteMatching and Mock, and may override what they return. nil leaves this to the policy
 	// of the specification. The Handler also receives timeouts.
 	Handler Handler
-	// IgnoreTimeouts keeps timeouts, overdue rules and their withdrawals from the Handler. The client then
+	// IgnoreTimeouts keeps timeouts, overdue rules and all withdrawals from the Handler. The client then
 	// does not open the watch that reads them.
 	IgnoreTimeouts bool
 	// Async configures InitAsync and TransitionAsync.
@@ -106,12 +106,14 @@ type Options struct {
 	NewRequestID func() string
 	// Logger receives messages about retries and connections (level debug), and about streams that
 	// reconnect (level info). nil means no logging, except that slog.Default is told when steps wait
-	// for an operator, at most once a minute, and when refused steps are dropped.
+	// for an operator, at most once a minute, when refused steps are dropped, and when the clock of this machine is wrong.
 	Logger *slog.Logger
 
 	// random returns a random value in [0, 1), for the jitter and the choice of the first address.
 	// Tests replace it.
 	random func() float64
+	// now reads the clock of the machine. Tests replace it.
+	now func() time.Time
 }
 
 // withDefaults returns a copy with every default filled in, or an error that names what is wrong.
@@ -170,6 +172,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.random == nil {
 		o.random = rand.Float64
+	}
+	if o.now == nil {
+		o.now = time.Now
 	}
 	return o, nil
 }

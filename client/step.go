@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -21,6 +22,8 @@ type stepCall struct {
 	wait verdictWait
 	// pinned is set when the manager chose the version of the specification.
 	pinned bool
+	// unchecked is the event time as the clock of this machine showed it, until ownClock has settled it. Otherwise it is zero.
+	unchecked time.Time
 }
 
 // verdictWait states whether and how long to wait for a pending verdict.
@@ -35,6 +38,7 @@ type stepRequest interface {
 	GetNamespace() string
 	GetId() string
 	GetRequestId() string
+	GetEventTime() *timestamppb.Timestamp
 }
 
 func (c stepCall) request() stepRequest {
@@ -43,6 +47,17 @@ func (c stepCall) request() stepRequest {
 	}
 	return c.step
 }
+
+func (c stepCall) setEventTime(t time.Time) {
+	if c.init != nil {
+		c.init.EventTime = timestamppb.New(t)
+	} else {
+		c.step.EventTime = timestamppb.New(t)
+	}
+}
+
+// isBeginning reports whether the call says that its instance begins, unlike one that only adopts it.
+func (c stepCall) isBeginning() bool { return c.init != nil || c.step.GetBegins() }
 
 // begins returns the specification of a call that may begin an instance, and the field for its version. For other calls it
 // returns "" and nil.

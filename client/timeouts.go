@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,8 +96,11 @@ func (w *timeoutWatch) callHandler(ctx context.Context, r *spexv1.Report) {
 	case ReportWithdrawn:
 		operation, resp.Judgement = "Withdrawn", nil
 	}
-	_ = w.handler(ctx, &Event{
-		Operation: operation, Async: true, Spec: r.GetSpec(), ID: r.GetInstance(), State: r.GetState(),
-		Response: resp, Err: rejection(resp),
-	})
+	e := &Event{Operation: operation, Async: true, Spec: r.GetSpec(), ID: r.GetInstance(), State: r.GetState(), Response: resp}
+	if r.GetFinding().GetRevised() {
+		resp.State = cmp.Or(r.GetTransition().GetTo(), resp.State)
+		e.Action, e.State, resp.Rejected = resp.Action, resp.State, false
+	}
+	e.Err = rejection(resp)
+	_ = w.handler(ctx, e)
 }
