@@ -46,6 +46,9 @@ func SomeDeviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, most 
 	for _, d := range views {
 		list = append(list, Deviation(d))
 		list[len(list)-1].Course = triage.Spread(*d.Course, req.GetPeriods())
+		if req.GetPeriods() != nil { // a node asks
+			list[len(list)-1].LastHappenedTime = timeOf(d.LastHappened)
+		}
 	}
 	if req.GetOccurrences() > 0 {
 		addOccurrences(machine, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
@@ -75,6 +78,10 @@ func keyOf(d *spexv1.DeviationInfo) deviationKey {
 	return deviationKey{d.GetSpec(), d.GetSpecVersion(), transitionOf(d.GetTransition())}
 }
 
+func keyOfReport(r *statev1.ReportRecord) deviationKey {
+	return deviationKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), transitionOf(r.GetTransition())}
+}
+
 // occurrencePage is how many reports addOccurrences reads at a time.
 const occurrencePage = 1024
 
@@ -84,7 +91,7 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 		return
 	}
 	filter := fsm.ReportFilter{
-		Namespace: req.GetNamespace(), Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_DEVIATION}, Backward: true,
+		Namespace: req.GetNamespace(), Kinds: []typesv1.ReportKind{ledger.Step, typesv1.ReportKind_REPORT_KIND_WITHDRAWN}, Backward: true,
 	}
 	if req.GetSpec() != "" {
 		filter.Specs = []string{req.GetSpec()}
@@ -98,12 +105,21 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 	for _, d := range list {
 		known[keyOf(d)], counts[keyOf(d)] = d, &statev1.Tally{}
 	}
+	// withdrawals has those whose finding has not been read yet.
+	withdrawals := map[fsm.StepRef]*statev1.ReportRecord{}
 	for before, more := uint64(0), true; more; {
 		page := machine.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
-			key := deviationKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), transitionOf(r.GetTransition())}
+			key, step := keyOfReport(r), fsm.StepRefOf(r.GetStep())
 			d := known[key]
-			if d == nil || r.GetOrigin().GetDeviates() {
+			switch {
+			case d == nil, r.GetOrigin().GetDeviates(), r.GetKind() != ledger.Step && r.GetFinding().GetKind() != ledger.Step:
+				continue
+			case r.GetFinding().GetWithdrawn():
+				withdrawals[step] = r
+				continue
+			case withdrawals[step] != nil:
+				delete(withdrawals, step)
 				continue
 			}
 			if len(d.Occurrences) == 0 {
@@ -116,6 +132,12 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 			countStep(counts[key], r.GetTime())
 		}
 		before, more = page.Through, page.More
+	}
+	// A shard that a split has made passes on the withdrawals whose findings its parent has. MergeDeviations applies them.
+	for _, r := range withdrawals {
+		if d := known[keyOfReport(r)]; machine.Origin() != nil && req.GetPeriods() != nil && len(d.Occurrences) < int(req.GetOccurrences())+maxWithdrawals {
+			d.Occurrences = append(d.Occurrences, &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: timestampOf(r.GetTime()), Withdrawn: true})
+		}
 	}
 	for key, d := range known {
 		d.Activity = activity(counts[key])
@@ -159,7 +181,7 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 			key := keyOf(d)
 			switch old := merged[key]; {
 			case old != nil:
-				triage.Add(old, d, int(req.GetOccurrences()))
+				triage.Add(old, d, int(req.GetOccurrences())+2*maxWithdrawals)
 			case asked(req, key.version, key.transition):
 				merged[key] = d
 				list = append(list, d)
@@ -167,6 +189,8 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 		}
 	}
 	return slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
+		d.Occurrences = triage.Standing(d.Occurrences)
+		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
 		d.Count, d.Withdrawn = debt.Net(d.Count, d.Withdrawn)
 		d.Consequences, d.WithdrawnConsequences = deviationsum.Less(d.Consequences, d.WithdrawnConsequences)
 		return d.Count == 0 && d.Consequences == nil

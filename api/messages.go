@@ -106,7 +106,7 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 		State: r.GetState(), Transition: proto.CloneOf(r.GetTransition()), Judgement: proto.CloneOf(judgement(r.GetJudgement())),
 		ModelMode: r.GetMode(), ModeRevision: r.GetModeRevision(), Rejected: r.GetRejected(), Deadline: timestampOf(r.GetDeadline()), Joint: proto.CloneOf(r.GetJoint()),
 		Origin: r.GetOrigin(), EventTime: timestampOf(r.GetEventTime()), AlsoDeviation: r.GetAlsoDeviation(), LossReason: r.GetLost().GetReason(),
-		Data: rules.Data(r.GetData()).Map(),
+		Data: rules.Data(r.GetData()).Map(), Revisable: r.GetRevisable(),
 	}
 	if key, about := ledger.KeyOf(r); about && key.Kind != ledger.Unchecked {
 		m.DeviationId = triage.ID(key)

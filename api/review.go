@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -220,8 +222,10 @@ func ModelTransitions(list []*typesv1.Transition) []model.Transition {
 // deviation and has not yet sent it to the catalog.
 func Unseen(catalog *fsm.Catalog, key fsm.SpecKey, list []*typesv1.Transition) []model.Transition {
 	var open []model.Transition
+	v, _ := catalog.Spec(key.Namespace, key.Name, key.Version)
+	mayBeWithdrawn := lookup.Judges(v.Definition) && catalog.Cluster().FeatureLevel >= feature.Order // only the shards know
 	for _, t := range ModelTransitions(list) {
-		if _, reviewed := catalog.Review(key, t); !reviewed && !catalog.Deviated(key, t) {
+		if _, reviewed := catalog.Review(key, t); !reviewed && (mayBeWithdrawn || !catalog.Deviated(key, t)) {
 			open = append(open, t)
 		}
 	}

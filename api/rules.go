@@ -66,8 +66,8 @@ func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.Rule
 	if machine.Origin() != nil {
 		for _, r := range unmatched[max(0, len(unmatched)-maxWithdrawals):] { // the oldest are nearest to the split
 			info := known[ruleKeyOfReport(r)]
-			f := &typesv1.Finding{Seq: r.GetFinding().GetSeq(), Deadline: r.GetFinding().GetDeadline(), Withdrawn: true}
-			info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: r.GetStep().GetKey().GetId(), Finding: f})
+			f := &typesv1.Finding{Seq: r.GetFinding().GetSeq(), Deadline: r.GetFinding().GetDeadline(), Withdrawn: true, Revised: r.GetFinding().GetRevised()}
+			info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: r.GetStep().GetKey().GetId(), Time: timestampOf(r.GetTime()), Finding: f})
 		}
 	}
 	return list
@@ -93,6 +93,7 @@ func (q quota) admits(f *typesv1.Finding, req *spexv1.ListDeviationsRequest) boo
 // reports lack, the newest first.
 func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) (unmatched []*statev1.ReportRecord) {
 	type deadline struct {
+		kind typesv1.ReportKind
 		rule string
 		step fsm.StepRef
 	}
@@ -108,7 +109,7 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 		page := machine.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
 			f := r.GetFinding()
-			switch info, d := known[ruleKeyOfReport(r)], (deadline{f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
+			switch info, d := known[ruleKeyOfReport(r)], (deadline{f.GetKind(), f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
 			case f.GetWithdrawn():
 				if withdrawn[d] = r; info != nil {
 					unmatched = append(unmatched, r)
@@ -150,13 +151,17 @@ func withoutWithdrawn(list []*spexv1.RuleOccurrence) []*spexv1.RuleOccurrence {
 	of := func(o *spexv1.RuleOccurrence) deadline {
 		return deadline{o.GetInstance(), o.GetFinding().GetSeq(), UnixNanos(o.GetFinding().GetDeadline())}
 	}
-	withdrawn := map[deadline]bool{}
+	withdrawn := map[deadline]*spexv1.RuleOccurrence{}
 	for _, o := range list {
 		if o.GetFinding().GetWithdrawn() {
-			withdrawn[of(o)] = true
+			withdrawn[of(o)] = o
 		}
 	}
-	return slices.DeleteFunc(list, func(o *spexv1.RuleOccurrence) bool { return withdrawn[of(o)] })
+	return slices.DeleteFunc(list, func(o *spexv1.RuleOccurrence) bool {
+		w := withdrawn[of(o)]
+		foundAgain := w.GetFinding().GetRevised() && UnixNanos(o.GetTime()) >= UnixNanos(w.GetTime())
+		return o.GetFinding().GetWithdrawn() || w != nil && !foundAgain
+	})
 }
 
 // sortedRules lists rules, each with its newest occurrences.

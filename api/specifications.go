@@ -33,9 +33,14 @@ func CheckSpecifications(r *spexv1.ListSpecificationsRequest) error {
 
 // ListSpecifications answers ListSpecifications from the catalog. The page token is the last name of a page.
 func ListSpecifications(catalog *fsm.Catalog, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
+	return ListSpecificationsOf(catalog, catalog.Specs(req.GetNamespace()), req, limits)
+}
+
+// ListSpecificationsOf is ListSpecifications for a caller that has read the specifications of the namespace. It changes that list.
+func ListSpecificationsOf(catalog *fsm.Catalog, specs []fsm.SpecView, req *spexv1.ListSpecificationsRequest, limits callctx.Limits) *spexv1.ListSpecificationsResponse {
 	resp := &spexv1.ListSpecificationsResponse{}
 	contains := strings.ToLower(req.GetContains())
-	found := slices.DeleteFunc(catalog.Specs(req.GetNamespace()), func(v fsm.SpecView) bool {
+	found := slices.DeleteFunc(specs, func(v fsm.SpecView) bool {
 		return !limits.Allow(req.GetNamespace(), v.Key.Name) || !strings.Contains(strings.ToLower(v.Key.Name), contains)
 	})
 	for _, v := range found {

@@ -46,6 +46,9 @@ func (c *checks) listSelection(r *spexv1.ListDeviationsRequest) {
 	if r.Since != nil && r.Until != nil && r.Until.AsTime().Before(r.Since.AsTime()) {
 		c.add(Malformed("until", "is before since", "swap them"))
 	}
+	if t := r.GetSettling().GetAwaitThrough(); t != nil && !t.IsValid() {
+		c.add(Malformed("settling.await_through", "is not a time", "take it from the blind spot of the last response"))
+	}
 	r.Periods = nil
 }
 

@@ -286,6 +286,9 @@ func (v *version) deviate(d *statev1.DeviationRecord) {
 	sum.Consequences, sum.RunViolation = deviationsum.Consequences(old.GetConsequences(), d.GetConsequences()), cmp.Or(old.GetRunViolation(), d.GetRunViolation())
 	sum.Consequences, sum.WithdrawnConsequences = deviationsum.Less(sum.Consequences, old.GetWithdrawnConsequences()+d.GetWithdrawnConsequences())
 	sum.Course = ledger.CourseOf(old.GetCourse()).Plus(ledger.CourseOf(d.GetCourse())).Flat()
+	if old.GetConsequenceHappened() != 0 || d.GetConsequenceHappened() != 0 {
+		sum.ConsequenceHappened = max(lastConsequence(old), lastConsequence(d))
+	}
 	sum.LastStoredTime = max(old.GetLastStoredTime(), d.GetLastStoredTime())
 	if at := cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()); old.GetFirstTime() == 0 || at != 0 && at < cmp.Or(old.GetFirstEventTime(), old.GetFirstTime()) {
 		sum.First, sum.FirstTime, sum.FirstEventTime = d.GetFirst(), d.GetFirstTime(), d.GetFirstEventTime()
@@ -438,4 +441,12 @@ func merge(a, b []uint32) []uint32 {
 		}
 	}
 	return out
+}
+
+// lastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
+func lastConsequence(d *statev1.DeviationRecord) int64 {
+	if d.GetConsequences().GetCount() == 0 {
+		return 0
+	}
+	return cmp.Or(d.GetConsequenceHappened(), d.GetLastStoredTime())
 }

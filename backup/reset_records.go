@@ -16,9 +16,9 @@ import (
 var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"Decision":          {"time", "seen_time"},
 	"Deviation":         {"time_unix_nano"},
-	"DeviationRecord":   {"first_time", "last_time", "last_stored_time"},
+	"DeviationRecord":   {"first_time", "last_time", "last_stored_time", "consequence_happened"},
 	"InstanceRecord":    {"created_at", "deleted_at"},
-	"LedgerRecord":      {"last_time"},
+	"LedgerRecord":      {"last_time", "earlier_happened"},
 	"LostStepRecord":    {"time", "lost_time"},
 	"ModelEvent":        {"time", "first_time"},
 	"OverflowRecord":    {"last_stored_time"},

@@ -3,9 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,7 +20,7 @@ func (n *Node) ListSpecifications(ctx context.Context, req *spexv1.ListSpecifica
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}
-	return api.ListSpecifications(n.catalog.machine, req, callctx.LimitsFrom(ctx)), nil
+	return n.service().ListSpecifications(ctx, req), nil
 }
 
 // DeleteSpecification marks a specification as deleted, so that no new instance can use it.

@@ -41,6 +41,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	if !req.is(movable) {
 		return res, false
 	}
+	s.arrivals.noteStep(p.key, req.eventTime, s.now)
 	moves := s.looksUp(p)
 	if !moves && c.GetObservation().GetReading() != nil { // tooOldFor has decided
 		req.evidence = evidence{}

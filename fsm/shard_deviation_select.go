@@ -31,6 +31,8 @@ type DeviationCount struct {
 	Steps      uint64
 	LastStored int64
 	Course     ledger.Course
+	// Withdrawn counts the steps and consequences that this shard has withdrawn, and that another one has counted.
+	Withdrawn uint64
 }
 
 // selected is a deviation with its version.
@@ -100,7 +102,9 @@ func (sel DeviationSelection) cut(all []selected) []selected {
 
 func (sel DeviationSelection) leaveOut(key SpecKey, d *deviation) {
 	if sel.LeftOut != nil {
-		sel.LeftOut(DeviationCount{Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.course})
+		sel.LeftOut(DeviationCount{
+			Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.course, Withdrawn: d.withdrawn + d.withdrawnConsequences,
+		})
 	}
 }
 

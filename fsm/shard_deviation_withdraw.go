@@ -74,6 +74,9 @@ func (s *judge) withdrawDeviation(version SpecKey, o occurrence) {
 	d := s.deviationFor(p, occurrence{t: o.t})
 	if consequence {
 		d.consequences, d.withdrawnConsequences = debt.Net(d.consequences, d.withdrawnConsequences+1)
+		if d.consequenceHappened == o.happened() { // the consequence before it is not known
+			d.consequenceHappened = min(cmp.Or(d.firstEvent, d.firstAt), o.happened())
+		}
 	} else {
 		d.count, d.withdrawn = debt.Net(d.count, d.withdrawn+1)
 		d.course = d.course.Plus(ledger.CourseOf([]int64{o.at / int64(time.Minute), -1}))

@@ -289,7 +289,8 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
 		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
 		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
-		course: ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreWitnesses(d.GetEarlier()),
+		consequenceHappened: d.GetConsequenceHappened(),
+		course:              ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreWitnesses(d.GetEarlier()),
 	}
 }
 

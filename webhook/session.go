@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -36,6 +37,8 @@ type session struct {
 	digest  *digest.Digest
 	tries   tries
 	alerts  alerts
+	// settling has the findings that wait, and the cursor.
+	settling *settling
 	// catalog is closed when specifications may have been deleted.
 	catalog <-chan struct{}
 
@@ -70,7 +73,7 @@ func (s *Sender) lead(ctx context.Context, c Cluster) error {
 	w := &session{
 		Sender: s, cluster: c, format: s.format(c.ClusterID()), digest: digest.New(s.cfg.rules(), state), tries: newTries(),
 		news: make(chan *spexv1.WatchResponse), ended: make(chan error, 1), posted: make(chan result, 1),
-		alerts: alerts{active: map[alertKey]*activeAlert{}, sent: make(chan error, 1)},
+		alerts: alerts{active: map[alertKey]*activeAlert{}, sent: make(chan error, 1)}, settling: newSettling(state),
 	}
 	w.trackAlerts(w.digest.State().GetTopics()...)
 	w.forgetMuted()
@@ -96,6 +99,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 	defer timer.Stop()
 	for w.cluster.LeadsCatalog() {
 		now := w.cfg.now()
+		w.countSettled(w.settling.look(ctx, tasks, w.cluster, now), now)
 		if w.digest.Compose(now) || !w.keepBy.IsZero() && !now.Before(w.keepBy) {
 			if err := w.keep(ctx); err != nil {
 				return err
@@ -108,6 +112,8 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 		select {
 		case r := <-w.news:
 			w.take(r)
+		case a := <-w.settling.answers:
+			w.takeAnswer(a)
 		case p := <-w.posted:
 			w.settle(p)
 		case err := <-w.alerts.sent:
@@ -130,8 +136,13 @@ func (w *session) take(r *spexv1.WatchResponse) {
 	if w.digest.State().GetCursor() == "" {
 		w.keepWithin(now, 0) // whatever happens from here on is told, whoever leads
 	}
+	if len(r.GetGaps()) > 0 {
+		w.settling.gap = now
+	}
 	for _, report := range r.GetReports() {
-		w.count(report, now)
+		if !w.settling.takes(report, now) {
+			w.count(report, now)
+		}
 		if report.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
 			w.alerts.resendSoon(now)
 		}
@@ -140,7 +151,27 @@ func (w *session) take(r *spexv1.WatchResponse) {
 	for _, gap := range r.GetGaps() {
 		w.log.Warn("reports were dropped before notifications counted them: raise report_retention", "shard", gap.GetShard(), "after", gap.GetAfterId(), "through", gap.GetThroughId())
 	}
-	w.digest.Advance(r.GetCursor())
+	w.settling.advance(r.GetCursor())
+}
+
+// takeAnswer counts the findings that have settled by a list of deviations.
+func (w *session) takeAnswer(a answer) {
+	if a.err != nil {
+		w.log.Debug("could not ask which findings have settled; the node tries again", "error", a.err)
+	}
+	now := w.cfg.now()
+	w.countSettled(w.settling.learn(a, now), now)
+}
+
+// countSettled counts findings that have waited.
+func (w *session) countSettled(list []*settle.Held, now time.Time) {
+	for _, h := range list {
+		for range h.Count {
+			w.count(h.Report, now)
+			h.Report.Seq++ // the digest counts a step once
+		}
+		w.keepWithin(now, keepEvery)
+	}
 }
 
 // count gives a report to the digest, unless nobody is told about it.
@@ -150,8 +181,12 @@ func (w *session) count(r *spexv1.Report, now time.Time) {
 	if w.cfg.Decisions != nil && r.GetDeviationId() != "" {
 		state, decided = w.cfg.Decisions.StateOf(r, now)
 	}
+	// The withdrawal of a finding that nobody was told about is no news.
+	untold := r.GetFinding().GetRevised() && (state == triage.Fixed || w.settling.mayBeUntold(r, now)) && !w.digest.Counted(r)
+	// A step from before the fix has arrived late.
+	old := state == triage.Fixed && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN
 	switch key := (fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}); {
-	case state == triage.Known, w.cfg.mutes(key, "", r.GetTime().AsTime()):
+	case state == triage.Known, untold, old, w.cfg.mutes(key, "", r.GetTime().AsTime()):
 	case state == triage.Back && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN:
 		w.digest.TakeBack(r, decided, now)
 	default:
@@ -191,6 +226,7 @@ func (w *session) done(number uint64, now time.Time) {
 
 // keep writes the state to the catalog.
 func (w *session) keep(ctx context.Context) error {
+	w.settling.save(w.digest.State())
 	data, err := proto.Marshal(w.digest.State())
 	if err != nil {
 		return err
@@ -262,7 +298,7 @@ func (w *session) watchEnded(ctx context.Context, err error) error {
 		return nil
 	}
 	if fsm.ReasonOf(err) == typesv1.Reason_REASON_INVALID_ARGUMENT {
-		w.digest.Advance("")
+		w.settling = newSettling(nil)
 		err = errors.Join(err, w.keep(ctx))
 	}
 	return fmt.Errorf("read the reports: %w", err)

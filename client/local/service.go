@@ -108,6 +108,7 @@ func (e *engine) deviations() deviations.Service {
 	return deviations.Service{
 		Catalog: e.catalog, Now: e.opts.Now,
 		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
+			req.Settling = nil // all steps come from this process, whose clock may stand still
 			return deviations.Answers{Shards: []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, math.MaxInt, e.opts.Now())}}
 		},
 		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {

@@ -130,6 +130,8 @@ const (
 	Order = 10
 	// AwaitSources: a shard holds the record of an unknown instance, instead of skipping it, while another source is behind.
 	AwaitSources = 10
+	// LastHappened: a deviation keeps when its last finding or consequence happened, so that an old one does not bring it back.
+	LastHappened = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

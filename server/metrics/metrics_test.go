@@ -52,7 +52,7 @@ func leadingNode() Node {
 		},
 		Workflows: func() workflows.Reading {
 			return workflows.Reading{{}: {}, {Namespace: "shop", Name: "order"}: {
-				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7, WithdrawnTimeouts: 2}, Unlisted: 8, LastStep: 9e9,
+				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7, WithdrawnTimeouts: 2, WithdrawnSteps: 3}, Unlisted: 8, LastStep: 9e9,
 				Rules: map[string]fsm.RuleActivity{"r": {Passed: 1, Broken: 2, Overdue: 3, Withdrawn: 4, Unchecked: 5}, "": {}},
 			}}
 		},
@@ -144,7 +144,7 @@ func TestWorkflowMetrics(t *testing.T) {
 		`rule_results_total{namespace="shop",result="overdue",rule="r",specification="order"} 3`,
 		`rule_results_total{namespace="shop",result="withdrawn",rule="r",specification="order"} 4`,
 		`rule_results_total{namespace="shop",result="unchecked",rule="r",specification="order"} 5`,
-		`rule_results_total{namespace="shop",result="broken",rule="(other)",specification="order"} 0`, `timeouts_withdrawn_total{…} 2`,
+		`rule_results_total{namespace="shop",result="broken",rule="(other)",specification="order"} 0`, `timeouts_withdrawn_total{…} 2`, `steps_withdrawn_total{…} 3`,
 		`timeouts_total{…} 5`, `steps_held_total{…} 6`, `steps_lost_total{…} 7`, `deviation_overflow_steps{…} 8`, `last_step_timestamp_seconds{…} 9`,
 		`steps_lost_total{namespace="",specification="(other)"} 0`,
 	} {

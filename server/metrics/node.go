@@ -103,7 +103,7 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
 		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, logAhead, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
 		deviationsByState, deviationsFailing, blindSpots,
-		steps, timeouts, withdrawn, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
+		steps, timeouts, withdrawn, cleared, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
 		out <- d
 	}
 	for _, d := range storageMetrics {
@@ -145,14 +145,16 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		}
 		gauge(voters, float64(len(g.GetVoters())), group)
 		if g.GetGroup() == store.CatalogGroup {
-			c.deviations(gauge)
+			var all map[string]triage.Counts
 			if c.node.Counts != nil {
-				for namespace, counts := range c.node.Counts() {
+				all = c.node.Counts()
+				for namespace, counts := range all {
 					listCounts(namespace, counts, gauge)
 				}
 			} else if c.node.Lists != nil {
 				lists(c.node.Lists(), gauge)
 			}
+			c.deviations(all, gauge)
 			continue
 		}
 		gauge(instances, float64(g.GetInstances()), group)
@@ -195,14 +197,18 @@ func (c collector) notifications(out chan<- prometheus.Metric, n *typesv1.Notifi
 	out <- prometheus.MustNewConstMetric(notifyDelay, prometheus.GaugeValue, delay.Seconds())
 }
 
-// deviations adds up the versions of each specification.
-func (c collector) deviations(gauge func(*prometheus.Desc, float64, ...string)) {
+// deviations adds up the versions of each specification. The catalog also has transitions whose steps are withdrawn or have not
+// settled, and the counts of the lists do not.
+func (c collector) deviations(lists map[string]triage.Counts, gauge func(*prometheus.Desc, float64, ...string)) {
 	type spec struct{ namespace, name string }
 	sum := map[spec]int{}
 	for _, m := range c.node.Models() {
 		sum[spec{m.Key.Namespace, m.Key.Name}] += m.Deviations
 	}
 	for s, n := range sum {
+		if standing, known := lists[s.namespace].Unreviewed[s.name]; known {
+			n = min(n, standing)
+		}
 		gauge(deviations, float64(n), s.namespace, s.name)
 	}
 }

@@ -33,7 +33,7 @@ const (
 	RuleOverdue = "rule_overdue"
 	// RuleUnchecked is a rule that could not be checked.
 	RuleUnchecked = "rule_unchecked"
-	// Withdrawn is a Timeout or RuleOverdue whose steps turn out to have been in time. It is selected with these kinds.
+	// Withdrawn is a finding that a late step has taken back. It is selected with the kind of the finding.
 	Withdrawn = "withdrawn"
 )
 
@@ -167,15 +167,20 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 	own := topicOf(kind, r)
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
 		withdraw(d.topics[keyOf(own)], r)
+		if kind == Deviation { // the step may be accused again
+			delete(d.recent.steps, step{d.topics[keyOf(own)], r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()})
+		}
 		if d.rules.Resolves {
 			return true
 		}
-		own.Kind = Withdrawn
+		kind, own.Kind = Withdrawn, Withdrawn
 	}
 	t := d.topic(own)
 	d.noteDeadline(t, r, now)
 	seen := t.GetSeen()
-	judge(t, r)
+	if kind != Withdrawn {
+		judge(t, r)
+	}
 	if t.GetTransition() != nil || t.GetRule() != "" {
 		seen.DeviationId = r.GetDeviationId()
 	}
@@ -195,7 +200,7 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		return true
 	}
 	seen.Count++
-	if r.GetOrigin().GetDeviates() {
+	if r.GetOrigin().GetDeviates() && kind != Withdrawn {
 		seen.Consequences++
 	}
 	date(t, r)
@@ -286,7 +291,7 @@ func topicOf(kind string, r *spexv1.Report) *statev1.Topic {
 	own := &statev1.Topic{Kind: kind, Namespace: r.GetNamespace(), Spec: r.GetSpec(), Transition: r.GetTransition(), Seen: &statev1.Seen{}}
 	if kind == Timeout {
 		own.Transition = &typesv1.Transition{To: r.GetState()}
-	} else if r.GetFinding() != nil {
+	} else if r.GetFinding() != nil && kind != Deviation {
 		own.Transition, own.Rule = nil, r.GetFinding().GetRule()
 	} else if r.GetOrigin().GetDeviates() {
 		own.Transition = r.GetOrigin().GetTransition()

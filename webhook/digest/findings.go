@@ -12,6 +12,7 @@ import (
 )
 
 var findingKinds = map[typesv1.ReportKind]string{
+	typesv1.ReportKind_REPORT_KIND_DEVIATION:      Deviation,
 	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN:    RuleBroken,
 	typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE:   RuleOverdue,
 	typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED: RuleUnchecked,
@@ -43,16 +44,26 @@ func (d *Digest) noteDeadline(t *statev1.Topic, r *spexv1.Report, now time.Time)
 // withdraw notes a withdrawal at the topic of its finding, which may be nil. A finding from before the topic began must not
 // cancel one that stands.
 func withdraw(t *statev1.Topic, r *spexv1.Report) {
-	if t.GetFirstDeadline() == 0 || r.GetDeadline().AsTime().UnixNano() < t.FirstDeadline {
-		return
-	}
-	if len(t.Instances) <= MaxInstances && !slices.Contains(t.Instances, hash(r.GetNamespace(), r.GetInstance())) {
+	if !counted(t, r) {
 		return
 	}
 	t.Seen.Withdrawn = min(t.Seen.Withdrawn+1, t.Seen.Count)
 	if t.Seen.LastInstance == r.GetInstance() {
 		t.Seen.Finding = ""
 	}
+}
+
+// Counted reports whether a topic may have counted the finding that a report withdraws.
+func (d *Digest) Counted(withdrawal *spexv1.Report) bool {
+	return counted(d.topics[keyOf(topicOf(kindOf(withdrawal), withdrawal))], withdrawal)
+}
+
+func counted(t *statev1.Topic, r *spexv1.Report) bool {
+	hasDeadline := t.GetKind() == Timeout || t.GetKind() == RuleOverdue
+	if t == nil || hasDeadline && (t.FirstDeadline == 0 || r.GetDeadline().AsTime().UnixNano() < t.FirstDeadline) {
+		return false
+	}
+	return len(t.Instances) > MaxInstances || slices.Contains(t.Instances, hash(r.GetNamespace(), r.GetInstance()))
 }
 
 // cutMiddle bounds the length of the explanation of a finding, which has the values at its end.

@@ -22,6 +22,8 @@ func (t titles) title(m *Message, spec string, show func(string) string) string 
 		return "More specifications have " + t.many
 	case m.Rule != "":
 		return spec + ": " + fmt.Sprintf(t.one, show(m.Rule))
+	case m.Transition != nil:
+		return spec + ": a deviation is withdrawn: " + m.Transition.write(show)
 	case m.State != "":
 		return spec + ": a timeout in " + show(m.State) + " is withdrawn"
 	}

@@ -57,7 +57,7 @@ type Message struct {
 	NewCount uint64 `json:"new_count"`
 	// Consequences is how many of Count are later forbidden steps whose origin is Transition.
 	Consequences uint64 `json:"consequences,omitempty"`
-	// Withdrawn is how many of Count turned out to have been in time.
+	// Withdrawn is how many of Count a late step has taken back.
 	Withdrawn uint64 `json:"withdrawn,omitempty"`
 	// Instances is how many instances there were, up to a limit; MoreInstances is set beyond it.
 	Instances     uint32 `json:"instances"`
@@ -116,8 +116,10 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 		Conformance: seen.GetConformance(), Consequences: seen.GetConsequences(), stored: time.Unix(0, t.GetFirstTime()).UTC(),
 		Rule: t.GetRule(), Explanation: seen.GetFinding(), Withdrawn: seen.GetWithdrawn(), Deviation: seen.GetDeviationId(), Back: seen.GetFixedTime() != 0,
 	}
-	if tr := t.GetTransition(); tr != nil && (t.GetKind() == digest.Timeout || t.GetKind() == digest.Withdrawn) {
+	if tr := t.GetTransition(); tr != nil && (t.GetKind() == digest.Timeout || t.GetKind() == digest.Withdrawn && tr.GetAction() == "") {
 		out.State = tr.GetTo()
+	} else if tr != nil && t.GetKind() == digest.Withdrawn {
+		out.Transition = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}
 	} else if tr != nil {
 		out.Transition, out.Explanation = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}, t.GetExplanation()
 	}
@@ -194,8 +196,10 @@ func text(m *Message, show func(string) string) string {
 	} else if m.Consequences > 1 {
 		fmt.Fprintf(&b, " This includes %d later steps that are forbidden as a consequence.", m.Consequences)
 	}
-	if m.Withdrawn > 0 {
+	if m.Withdrawn > 0 && (m.Kind == digest.Timeout || m.Kind == digest.RuleOverdue) {
 		fmt.Fprintf(&b, " Withdrawn, since the step had happened in time: %d.", m.Withdrawn)
+	} else if m.Withdrawn > 0 {
+		fmt.Fprintf(&b, " Withdrawn, since an earlier step arrived late: %d.", m.Withdrawn)
 	}
 	if m.Explanation != "" {
 		b.WriteString(" " + show(m.Explanation))
@@ -224,7 +228,7 @@ func (s *Sender) link(m *Message) string {
 	switch {
 	case m.listed():
 		path = []string{"deviations", m.Deviation}
-	case m.Kind == digest.Lost && m.Namespace != "":
+	case m.Kind == digest.Lost && m.Namespace != "", m.Kind == digest.Withdrawn && m.Transition != nil:
 		path = []string{"instances", m.Instance}
 	case m.Spec == "":
 	case m.Rule != "":

@@ -23,7 +23,7 @@ const drillHeartbeat = time.Second
 var drillKinds = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
 	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
-	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE,
+	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE, typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
 }
 
 // describer turns a report into a deviation without its time. It returns false if the report is not
@@ -45,6 +45,9 @@ type drillWatch struct {
 	only string
 	// open has a line for each specification whose deadlines were open when the last window ended.
 	open []string
+
+	// young has the findings that a late step may withdraw.
+	young youngFindings
 
 	// Until the method end returns, the fields below belong to the goroutine of the watch.
 
@@ -153,12 +156,18 @@ func (d *drillWatch) addReport(r client.Report) {
 	if late := d.now().Sub(made); !d.known || late < d.late {
 		d.late, d.known = late, true
 	}
-	at, running := d.since(made.Add(d.late))
-	if !running || r.GetSpec() == drill.DefaultSpec {
+	if _, running := d.since(made.Add(d.late)); !running || r.GetSpec() == drill.DefaultSpec {
 		return
 	}
+	if !d.young.take(r, d.now()) && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
+		d.count(r)
+	}
+}
+
+// count adds the deviation of a report to its window.
+func (d *drillWatch) count(r client.Report) {
 	if deviation, ok := d.describe(r); ok {
-		deviation.At = at
+		deviation.At, _ = d.since(r.GetTime().AsTime().Add(d.late))
 		d.windows.Add(deviation)
 		d.kinds[drill.Deviation{Namespace: deviation.Namespace, Spec: deviation.Spec, ID: deviation.ID, Kind: deviation.Kind}] = true
 	}
@@ -173,6 +182,7 @@ func (d *drillWatch) end() {
 // result ends the watch, and assigns the deviations to the faults of a report.
 func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 	d.end()
+	d.countYoung()
 	var faults []drill.Fault
 	for _, o := range r.Outages {
 		faults = append(faults, o.Fault)
@@ -198,6 +208,9 @@ func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
 	if d.before == nil {
 		return d.decide(found, nil)
 	}
+	// The wait for young findings may have used up the time of ctx.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.options.Timeout)
+	defer cancel()
 	after, err := readStanding(ctx, d.options, d.only)
 	if err != nil {
 		after, found.Missing = nil, cmp.Or(found.Missing, err.Error())

@@ -96,6 +96,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	var gates gates
 	if watch != nil {
+		watch.awaitSettled(ctx, a)
 		report.Deviations = watch.result(report)
 		gates = watch.gates(last, report.Deviations)
 		gates.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)

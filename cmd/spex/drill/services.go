@@ -78,9 +78,10 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	}
 	watch.findOpen(last, d.faults)
 	_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps are still on their way
+	watch.awaitSettled(ctx, a)
 	report.Deviations = watch.result(report)
 	g := watch.gates(last, report.Deviations)
-	g.dead = checkServices(last, breaker, report.Deviations)
+	g.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
 	result := d.conclude(report, g, cut)
 	return errors.Join(result, a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) {
 		_ = report.WriteText(w)

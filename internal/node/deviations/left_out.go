@@ -28,6 +28,7 @@ func (l leftOutSteps) count(d fsm.DeviationCount) {
 		inTime = sumOf(triage.Spread(d.Course, l.req.GetPeriods()))
 	}
 	r.add(d.Spec.Name, d.Transition.Action, d.Steps, inTime, d.LastStored)
+	r.owe(d.Spec.Name, d.Transition.Action, d.Withdrawn)
 }
 
 // checked returns the counts of the versions that are not deleted.

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -53,18 +54,20 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 		resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(f.Steps) > len(resp.Deviations)
 		for _, d := range resp.Deviations {
 			d.Course = nil
+			triage.ForUsers(d)
 		}
 	}
 	api.SetOverflow(resp, f.Overflow)
 	return resp
 }
 
-// Count returns the counts of the list of a namespace, without making the list.
+// Count returns the counts of the list of a namespace, without making the list. Only findings that have settled count.
 func (s Service) Count(ctx context.Context, namespace string) triage.Counts {
 	now := s.Now()
 	req := &spexv1.ListDeviationsRequest{Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE}
 	req.Periods = triage.Periods(req, now)
 	req.Periods.Count = 0 // no courses
+	req.Settling = settle.AwaitNone()
 	resp, f := s.gather(ctx, req)
 	return triage.Count(resp.GetFailures(), req, f, now)
 }

@@ -24,6 +24,7 @@ import (
 // on other shards. But it returns no more than most deviating steps, and as many other parts; the response says if it lacks some.
 // The catalog may be a little old.
 func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
+	lastReport := shard.LastReport()
 	resp := &spexv1.ListDeviationsResponse{Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
 	leftOut := leftOutSteps{req: req, versions: map[fsm.SpecKey]reader{}}
 	resp.Deviations, resp.Truncated = api.SomeDeviations(shard, req, most, leftOut.count)
@@ -43,6 +44,10 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	var listed []*ledger.Entry
 	for _, e := range entries {
 		switch why, dropped := e.Dropped(); {
+		case e.Key == ledger.OrderUnknownKey(e.Namespace, e.Spec):
+			if !(Decisions{catalog}).DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last)) || e.Count == 0 {
+				resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.OrderUnknown, Spec: e.Spec, Total: e.Count, Count: e.Withdrawn})
+			}
 		case dropped:
 			if !(Decisions{catalog}).DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last)) || e.Count == 0 {
 				resp.BlindSpots = append(resp.BlindSpots, droppedSteps(e, why))
@@ -52,15 +57,19 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			listed = append(listed, e)
 		case len(e.Recent) > 0 && e.Rule == "":
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0])})
-		case len(e.Recent) > 0:
+		case e.Example() != nil:
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
-				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count, Example: r.occurrence(e.Recent[0]), Action: e.Recent[0].GetFinding().GetAction(),
+				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count - min(e.Count, e.Withdrawn),
+				Example: r.occurrence(e.Example()), Action: e.Example().GetFinding().GetAction(),
 			})
 		}
 	}
 	r.addParts(catalog, resp, listed, most)
 	r.countSteps(catalog, resp, now)
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
+	if req.GetSettling() != nil {
+		r.settle(catalog, resp, now, lastReport)
+	}
 	resp.Checked = slices.AppendSeq(leftOut.checked(catalog), maps.Values(r.checked))
 	return resp
 }
@@ -108,6 +117,7 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 		last = cmp.Or(e.Course.End(last), last)
 	}
 	d.Count, d.Withdrawn, d.Course, d.LastTime, d.LastStoredTime = e.Count, e.Withdrawn, triage.Spread(e.Course, r.req.GetPeriods()), triage.Timestamp(last), triage.Timestamp(last)
+	d.LastHappenedTime = triage.Timestamp(min(e.LastHappened(), last))
 	if e.Kind == ledger.Lost {
 		lost := &statev1.ReportRecord{Kind: e.Kind, Transition: d.Transition, Lost: &statev1.LostStepRecord{Reason: d.LossReason}}
 		if len(e.Recent) > 0 && e.Namespace == r.req.GetNamespace() {
@@ -180,6 +190,7 @@ func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResp
 			for _, t := range r.shard.Tallies(first, ranged, now) {
 				if action := t.GetTransition().GetAction(); action != spec.Internal {
 					r.add(first.Name, action, t.GetCount(), r.inTime(t, now), t.GetLastTime())
+					r.owe(first.Name, action, t.GetWithdrawn())
 				}
 			}
 		}
@@ -208,12 +219,23 @@ func (r reader) add(name, action string, all, inTime uint64, last int64) {
 	}
 }
 
+// owe notes steps that this shard has withdrawn, and that another one has counted. When they came is not known.
+func (r reader) owe(name, action string, steps uint64) {
+	if action == spec.Initialisation {
+		r.of(name).WithdrawnInstances += steps
+	}
+	if r.req.GetSince() == nil && r.req.GetUntil() == nil {
+		r.of(name).WithdrawnSteps += steps
+	}
+}
+
 // countPart counts the steps of a part, unless another part or a tally has them.
 func (r reader) countPart(catalog *fsm.Catalog, d *spexv1.DeviationInfo) {
 	all, last := triage.Seen(d)
 	counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
 	if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: d.Spec, Version: d.SpecVersion}, last) {
 		r.add(d.Spec, d.GetTransition().GetAction(), all, sumOf(d.Course), last)
+		r.owe(d.Spec, d.GetTransition().GetAction(), d.Withdrawn+d.WithdrawnConsequences)
 	}
 }
 

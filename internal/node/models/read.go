@@ -15,9 +15,10 @@ func (n *Service) ListModels(ctx context.Context, req *spexv1.ListModelsRequest)
 		return nil, err
 	}
 	resp := &spexv1.ListModelsResponse{Failures: failures}
+	versions := n.recount(ctx, n.Catalog.Specs(req.GetNamespace()))
 	ctx, cancel := n.CheckContext(ctx)
 	defer cancel()
-	for _, v := range n.Catalog.Specs(req.GetNamespace()) {
+	for _, v := range versions {
 		resp.Models = append(resp.Models, n.modelInfo(ctx, v, api.CheckedInList(v)))
 	}
 	return resp, nil
@@ -53,6 +54,7 @@ func (n *Service) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *sp
 // checkedInfo calls modelInfo with check set, for an answer about one model. It waits no
 // longer than CheckContext allows.
 func (n *Service) checkedInfo(ctx context.Context, v fsm.SpecView) *spexv1.ModelInfo {
+	v = n.recount(ctx, []fsm.SpecView{v})[0]
 	ctx, cancel := n.CheckContext(ctx)
 	defer cancel()
 	return n.modelInfo(ctx, v, true)

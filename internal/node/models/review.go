@@ -76,6 +76,7 @@ func (n *Service) ListModelHistory(ctx context.Context, req *spexv1.ListModelHis
 	}
 	events, m, _ := n.Catalog.ModelHistory(v.Key)
 	v.Model = m
+	v = n.recount(ctx, []fsm.SpecView{v})[0]
 	resp := api.History(n.modelInfo(ctx, v, false), events, req.GetLimit())
 	if req.GetAcceptances() {
 		resp.Acceptances = acceptancePage(n.Catalog.Acceptances(v.Key, req.GetAcceptancesAfter(), maxAcceptances+1))

@@ -132,6 +132,7 @@ func (m *Meter) takeLocked(s Shard) {
 		total.Held += a.Held
 		total.Lost += a.Lost
 		total.WithdrawnTimeouts += a.WithdrawnTimeouts
+		total.WithdrawnSteps += a.WithdrawnSteps
 	}
 	for name, a := range s.TakeRuleActivity() {
 		if m.beyond[name.Spec] {

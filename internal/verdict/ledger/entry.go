@@ -93,24 +93,61 @@ type Entry struct {
 	// Recent has the newest findings, and the newest withdrawals of findings that are not among them; the newest first.
 	Recent []*statev1.ReportRecord
 	Course Course
+
+	// earlierHappened is a time after which none of the findings happened that have left Recent; 0 if none was noted.
+	earlierHappened int64
+	// dated asks plus to note that time. Entries in a ledger do not have it.
+	dated bool
+}
+
+// Happened returns when what a report tells of happened, in Unix nanoseconds: its deadline, its event time, or else its own time.
+func Happened(r *statev1.ReportRecord) int64 {
+	return min(cmp.Or(r.GetDeadline(), r.GetEventTime(), r.GetTime()), r.GetTime())
+}
+
+// LastHappened returns a time in Unix nanoseconds after which no finding happened that still stands.
+func (e *Entry) LastHappened() int64 {
+	last := e.earlierBound()
+	for _, r := range e.findings() {
+		last = max(last, Happened(r))
+	}
+	return last
+}
+
+// findings returns Recent without the withdrawals.
+func (e *Entry) findings() []*statev1.ReportRecord {
+	return slices.DeleteFunc(slices.Clone(e.Recent), func(r *statev1.ReportRecord) bool { return r.GetFinding().GetWithdrawn() })
+}
+
+// Example returns the newest finding that is not withdrawn, or nil.
+func (e *Entry) Example() *statev1.ReportRecord {
+	if findings := e.findings(); len(findings) > 0 {
+		return findings[0]
+	}
+	return nil
 }
 
 // entryOf returns the entry for one report. It keeps what explains the report, and not the data of its step.
 func entryOf(k Key, r *statev1.ReportRecord) Entry {
 	kept := &statev1.ReportRecord{
 		Time: r.Time, Kind: r.Kind, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Deadline: r.Deadline, Finding: r.Finding, RunViolation: r.RunViolation,
+		Revisable: r.Revisable,
 	}
 	if k.Kind == Lost { // its key has only the action
 		kept.Transition = r.Transition
 	}
 	if r.GetFinding().GetWithdrawn() {
-		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(min(r.Deadline, r.Time)), -1}}}
+		found := min(cmp.Or(r.Deadline, r.StepTime), r.Time) // the finding was not made before
+		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(found), -1}}}
 	}
 	return Entry{Key: k, Count: 1, Last: r.Time, First: kept, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(r.Time), 1}}}
 }
 
 // plus returns the sum of two entries, with the key of the first.
 func (e Entry) plus(o Entry) *Entry {
+	if o.dated || e.earlierHappened != 0 || o.earlierHappened != 0 {
+		e.earlierHappened, o.dated = max(e.earlierBound(), o.earlierBound()), true
+	}
 	e.Count, e.Withdrawn, e.Last = e.Count+o.Count, e.Withdrawn+o.Withdrawn, max(e.Last, o.Last)
 	e.Conformance = conformance.Worse(e.Conformance, o.Conformance)
 	if e.First == nil || o.First != nil && o.First.GetTime() < e.First.GetTime() {
@@ -133,9 +170,26 @@ func (e Entry) plus(o Entry) *Entry {
 			class = 1
 		}
 		kept[class]++
+		if o.dated && class == 0 && kept[class] > maxRecent {
+			e.earlierHappened = max(e.earlierHappened, Happened(r))
+		}
 		return kept[class] > maxRecent
 	})
 	return &e
+}
+
+// earlierBound returns earlierHappened, also for findings that left Recent before that time was noted. It is 0 if none of them stands.
+func (e *Entry) earlierBound() int64 {
+	findings := e.findings()
+	switch {
+	case e.Count <= e.Withdrawn+uint64(len(findings)):
+		return 0
+	case e.earlierHappened != 0:
+		return e.earlierHappened
+	case len(findings) > 0:
+		return findings[len(findings)-1].GetTime()
+	}
+	return e.Last
 }
 
 // withdraw takes the findings that were withdrawn out of First and Recent.
@@ -148,6 +202,13 @@ func (e *Entry) withdraw() {
 			a, b := r.GetStep(), w.GetStep()
 			return a.GetSeq() == b.GetSeq() && a.GetIncarnation() == b.GetIncarnation() && a.GetKey().GetId() == b.GetKey().GetId()
 		}
+		revised := func(r *statev1.ReportRecord) bool {
+			return same(r) && (r.GetRevisable() || r.GetFinding().GetRevised())
+		}
+		if slices.ContainsFunc(e.Recent, revised) {
+			e.withdrawInOrder(w, same)
+			continue
+		}
 		if same(e.First) {
 			e.First = &statev1.ReportRecord{Time: e.First.GetTime()}
 		}
@@ -155,7 +216,7 @@ func (e *Entry) withdraw() {
 			e.Recent = slices.DeleteFunc(e.Recent, same)
 		}
 	}
-	findings := slices.DeleteFunc(slices.Clone(e.Recent), func(r *statev1.ReportRecord) bool { return r.GetFinding().GetWithdrawn() })
+	findings := e.findings()
 	switch left := int64(e.Count - e.Withdrawn); {
 	case left == 0 && len(findings) == 0:
 		e.First = nil
@@ -164,11 +225,29 @@ func (e *Entry) withdraw() {
 	}
 }
 
+// withdrawInOrder applies a withdrawal of a step that may be accused again. It takes back only the finding before it.
+func (e *Entry) withdrawInOrder(w *statev1.ReportRecord, same func(*statev1.ReportRecord) bool) {
+	at := slices.Index(e.Recent, w)
+	if at < 0 {
+		return
+	}
+	accuses := func(r *statev1.ReportRecord) bool { return same(r) && !r.GetFinding().GetWithdrawn() }
+	firstIsLater := slices.ContainsFunc(e.Recent[:at], accuses) && e.First.GetTime() >= w.GetTime()
+	if same(e.First) && !firstIsLater {
+		e.First = &statev1.ReportRecord{Time: e.First.GetTime()}
+	}
+	if before := slices.IndexFunc(e.Recent[at:], accuses); before >= 0 {
+		e.Recent = slices.Delete(e.Recent, at+before, at+before+1)
+		e.Recent = slices.Delete(e.Recent, at, at+1)
+	}
+}
+
 // Record returns the stored form of an entry.
 func (e *Entry) Record() *statev1.Record {
 	r := &statev1.LedgerRecord{
 		Spec: &statev1.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, Kind: e.Kind, Rule: e.Rule, Reason: e.Reason,
 		Count: e.Count, Withdrawn: e.Withdrawn, LastTime: e.Last, Conformance: e.Conformance, First: e.First, Recent: e.Recent, Course: e.Course.Flat(),
+		EarlierHappened: e.earlierHappened,
 	}
 	if t := e.Transition; t != (model.Transition{}) {
 		r.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
@@ -184,6 +263,6 @@ func EntryOf(r *statev1.LedgerRecord) Entry {
 			Kind: r.GetKind(), Transition: transitionOf(r.GetTransition()), Rule: r.GetRule(), Reason: r.GetReason(),
 		},
 		Count: r.GetCount(), Withdrawn: r.GetWithdrawn(), Last: r.GetLastTime(), Conformance: r.GetConformance(),
-		First: r.GetFirst(), Recent: r.GetRecent(), Course: CourseOf(r.GetCourse()),
+		First: r.GetFirst(), Recent: r.GetRecent(), Course: CourseOf(r.GetCourse()), earlierHappened: r.GetEarlierHappened(),
 	}
 }

@@ -50,13 +50,20 @@ func group(k Key) Key {
 }
 
 // Take counts a report, unless its version does so, or it is about nothing that a ledger has.
-func (l Ledger) Take(r *statev1.ReportRecord) {
+func (l Ledger) Take(r *statev1.ReportRecord) { l.take(r, false) }
+
+// TakeDated is Take, and also keeps what Entry.LastHappened needs to be exact.
+func (l Ledger) TakeDated(r *statev1.ReportRecord) { l.take(r, true) }
+
+func (l Ledger) take(r *statev1.ReportRecord, dated bool) {
 	k, ok := KeyOf(r)
 	if !ok {
 		return
 	}
 	if k.Kind != Step {
-		l.Add(entryOf(k, r))
+		e := entryOf(k, r)
+		e.dated = dated
+		l.Add(e)
 		return
 	}
 	if r.GetRunViolation() == nil || r.GetKind() == Step || r.GetRunViolation().GetWhileLearning() || r.GetOrigin().GetDeviates() {
@@ -131,6 +138,7 @@ func (l Ledger) Add(e Entry) {
 
 // Set replaces the entry with the same key.
 func (l Ledger) Set(e Entry) {
+	e.dated = false
 	if _, replaced := l.entries.Set(&e); !replaced {
 		l.named[group(e.Key)]++
 	}

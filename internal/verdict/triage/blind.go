@@ -40,6 +40,8 @@ const (
 	MaybeErased    = "maybe_erased"
 	MaybeRepeated  = "maybe_repeated"
 	NeverBegun     = "never_begun"
+	OrderUnknown   = "order_unknown"
+	Unsettled      = "unsettled"
 )
 
 // Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.
@@ -72,6 +74,10 @@ func (f Findings) checked() []*spexv1.Checked {
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
 		sum.Existing += c.Existing
+		sum.WithdrawnSteps, sum.WithdrawnInstances = sum.WithdrawnSteps+c.WithdrawnSteps, sum.WithdrawnInstances+c.WithdrawnInstances
+		if c.SettledUntil != nil && (sum.SettledUntil == nil || nanos(c.SettledUntil) < nanos(sum.SettledUntil)) {
+			sum.SettledUntil = c.SettledUntil
+		}
 		sum.LastStepTime = Timestamp(max(nanos(sum.LastStepTime), nanos(c.LastStepTime)))
 		for state, n := range c.Overdue {
 			if sum.Overdue == nil {
@@ -80,8 +86,11 @@ func (f Findings) checked() []*spexv1.Checked {
 			sum.Overdue[state] += n
 		}
 	}
-	for _, sum := range sums { // an adopted instance has no initialisation
-		sum.Instances = max(sum.Instances, sum.Existing)
+	for _, sum := range sums {
+		sum.Steps -= min(sum.Steps, sum.WithdrawnSteps)
+		sum.Instances -= min(sum.Instances, sum.WithdrawnInstances)
+		sum.WithdrawnSteps, sum.WithdrawnInstances = 0, 0
+		sum.Instances = max(sum.Instances, sum.Existing) // an adopted instance has no initialisation
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.Checked) int { return cmp.Compare(a.Spec, b.Spec) })
 }
@@ -121,6 +130,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
 		}
 		list = append(list, f.droppedSteps(c.Spec, req)...)
+		list = append(list, f.orderUnknown(c.Spec)...)
 		if newest.Number == 0 || f.Uncounted {
 			continue
 		}
@@ -153,7 +163,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 			}
 		}
 	}
-	list = append(list, f.uncheckedRules(req)...)
+	list = append(list, f.uncheckedRules(req, resp.Checked)...)
 	slices.SortStableFunc(list, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(a.Spec, b.Spec) })
 	return list
 }
@@ -173,7 +183,8 @@ func (f Findings) hasDeadlines() bool {
 }
 
 func evaluations(c *typesv1.RuleCounts) uint64 {
-	return c.GetPassed() + c.GetBroken() + c.GetOverdue() + c.GetUnchecked()
+	// A step that is judged again counts again. A deadline that was met late counts only as overdue.
+	return c.GetPassed() + c.GetBroken() - min(c.GetBroken(), c.GetWithdrawn()) + c.GetOverdue() + c.GetUnchecked()
 }
 
 // ran reports whether a rule was evaluated as it stands, in any version.
@@ -221,7 +232,7 @@ func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleC
 }
 
 // uncheckedRules has the rules that could not be checked at a step in the time of a request, unless the newest version lacks them.
-func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
+func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
 	for _, info := range f.Rules {
 		spec, name, c := info.GetSpec(), info.GetRule().GetName(), info.GetCounts()
 		about := func(b *spexv1.BlindSpot) bool { return b.Spec == spec && b.Rule == name }
@@ -232,13 +243,17 @@ func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest) (list []*spe
 			continue
 		}
 		all := RuleCounts(f.Rules, spec, name)
+		young := f.unsettledUnchecked(req, checked, spec, name)
+		if all.GetUnchecked() <= young {
+			continue
+		}
 		b := &spexv1.BlindSpot{
-			Kind: RuleUnchecked, Spec: spec, Rule: name, SpecVersion: info.GetSpecVersion(), Count: all.GetUnchecked(), Total: evaluations(all),
+			Kind: RuleUnchecked, Spec: spec, Rule: name, SpecVersion: info.GetSpecVersion(), Count: all.GetUnchecked() - young, Total: evaluations(all),
 			Where: strconv.Quote(name) + " in unchecked_rules",
 		}
 		var most *spexv1.BlindSpot
 		for _, one := range f.BlindSpots {
-			if about(one) && (most == nil || cmp.Or(cmp.Compare(one.Count, most.Count), cmp.Compare(nanos(one.Example.GetTime()), nanos(most.Example.GetTime()))) > 0) {
+			if one.Kind == RuleUnchecked && about(one) && (most == nil || cmp.Or(cmp.Compare(one.Count, most.Count), cmp.Compare(nanos(one.Example.GetTime()), nanos(most.Example.GetTime()))) > 0) {
 				most, b.Example, b.Action, b.SpecVersion = one, one.Example, one.Action, one.SpecVersion
 			}
 		}

@@ -1,8 +1,10 @@
 package triage
 
 import (
+	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/lookup"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -14,15 +16,42 @@ type Counts struct {
 	Deviations, BlindSpots map[Class]int
 	// Failing counts the deviations that fail a gate, by specification. It also has the specifications without any.
 	Failing map[string]int
+	// Unreviewed counts the transitions of all versions that have a settled deviating step and no rejection. It has the specifications
+	// whose steps can be withdrawn, unless the list is incomplete.
+	Unreviewed map[string]int
 }
 
 // Count is List for a caller that needs only the counts of a request without filters. It neither sorts nor describes the
 // deviations, and has no limit.
 func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) Counts {
 	resp := &spexv1.ListDeviationsResponse{Failures: failures, Checked: f.checked()}
-	resp.List = f.deviations(resp.Checked, now)
+	unreviewed := f.unreviewed() // first, since the sums change the steps
+	resp.List = f.deviations(resp.Checked, req, now)
 	resp.BlindSpots = f.blindSpots(resp, req, now)
-	return CountsOf(resp)
+	counts := CountsOf(resp)
+	if Incomplete(resp) == nil {
+		counts.Unreviewed = unreviewed
+	}
+	return counts
+}
+
+// unreviewed returns Counts.Unreviewed.
+func (f Findings) unreviewed() map[string]int {
+	counts := map[string]int{}
+	for name, s := range f.Specs {
+		if slices.ContainsFunc(s.Versions, func(v *Version) bool { return lookup.Judges(v.Definition) }) {
+			counts[name] = 0
+		}
+	}
+	for _, d := range f.Steps {
+		if _, revisable := counts[d.Spec]; revisable && d.Rejection == nil && d.Count > d.Unsettled {
+			counts[d.Spec]++
+		}
+	}
+	for _, o := range f.Overflow {
+		delete(counts, o.Spec)
+	}
+	return counts
 }
 
 // CountsOf counts a list.

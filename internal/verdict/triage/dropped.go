@@ -7,11 +7,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// droppedSteps adds up the steps of spex ingest that the shards have dropped. A shard gives all that it has dropped as the total,
+// droppedSteps adds up the steps that the shards have dropped. A shard gives all that it has dropped as the total,
 // and those that were read again since as the count: after a split, these may be on different shards.
 func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
 	for _, k := range [...]struct{ kind, text string }{
-		{OutOfOrder, "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'."},
+		{OutOfOrder, "Spex has dropped %s that came after later ones, too late to be put in order, or had a used position: send steps sooner, or put the records in order and see 'spex ingest --read-again'."},
 		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
 		{MaybeRepeated, "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table."},
 		{NeverBegun, "Ingest has skipped %s of instances that no source has begun or adopted: give the mapping a state, or begins."},
@@ -31,4 +31,20 @@ func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (
 		}
 	}
 	return list
+}
+
+// orderUnknown adds up the instances whose order is unknown, from parts like those of droppedSteps.
+func (f Findings) orderUnknown(spec string) []*spexv1.BlindSpot {
+	var all, known uint64
+	for _, b := range f.BlindSpots {
+		if b.Kind == OrderUnknown && b.Spec == spec {
+			all, known = all+b.Total, known+b.Count
+		}
+	}
+	if all <= known {
+		return nil
+	}
+	text := fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance. "+
+		"Lower clock_tolerance if your clocks agree, or let each step name its cause with 'after'.", wording.Count(all-known, "instance"))
+	return []*spexv1.BlindSpot{{Kind: OrderUnknown, Spec: spec, Count: all - known, Where: "order_unknown", Text: text}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -103,6 +104,7 @@ func PartOf(r *spexv1.Report) *spexv1.DeviationInfo {
 	}
 	d := Part(k)
 	d.Id, d.Conformance, d.RunViolation, d.LastStoredTime = r.GetDeviationId(), r.GetConformance(), r.GetRunViolation(), r.GetTime()
+	d.LastHappenedTime = Timestamp(ledger.Happened(&statev1.ReportRecord{Time: nanos(r.GetTime()), EventTime: nanos(r.GetEventTime()), Deadline: nanos(r.GetDeadline())}))
 	return d
 }
 

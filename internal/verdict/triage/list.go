@@ -68,8 +68,8 @@ type Findings struct {
 // List adds the list, and what stands beside it, to a response that has its failures. The request is valid.
 func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) {
 	resp.Periods, resp.Checked = req.GetPeriods(), f.checked()
-	list := slices.DeleteFunc(f.deviations(resp.Checked, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
-	resp.BlindSpots = f.blindSpots(resp, req, now)
+	list := slices.DeleteFunc(f.deviations(resp.Checked, req, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
+	resp.BlindSpots = append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...)
 	resp.Summary = f.summary(resp, req, list)
 
 	list = slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
@@ -85,13 +85,14 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
 	for _, d := range list {
 		describe(d)
+		ForUsers(d)
 		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
 		resp.List = append(resp.List, d)
 	}
 }
 
 // deviations adds up the parts, and gives each sum its state.
-func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1.DeviationInfo {
+func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, now time.Time) []*spexv1.DeviationInfo {
 	type sum struct {
 		*spexv1.DeviationInfo
 		versions []uint64
@@ -123,17 +124,21 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 		}
 		add(d)
 	}
-	lateRules := map[string]bool{}
+	lateRules, waiting := map[string]bool{}, map[string]bool{}
 	maps.DeleteFunc(sums, func(_ string, s *sum) bool {
 		withdraw(s.DeviationInfo)
 		lateRules[s.Spec] = lateRules[s.Spec] || s.Kind == RuleOverdue && s.Count > 0
+		if hasUnsettled(s.DeviationInfo) && !awaits(req, checked, s.Spec) {
+			leaveOutUnsettled(s.DeviationInfo)
+			waiting[s.Id] = true
+		}
 		return s.Count == 0 && s.GetConsequences().GetCount() == 0
 	})
 	// A migration reports nothing about the past, and earlier releases did not count timeouts. Only the overdue instances tell of these.
 	for _, c := range checked {
 		for state, n := range c.Overdue {
 			timeout := ledger.Key{Spec: c.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: state}}
-			if found := sums[ID(timeout)]; lateRules[c.Spec] || found != nil && found.LastStoredTime != nil {
+			if found := sums[ID(timeout)]; lateRules[c.Spec] || waiting[ID(timeout)] || found != nil && found.LastStoredTime != nil {
 				continue
 			}
 			d := Part(f.Specs[c.Spec].blame(timeout))

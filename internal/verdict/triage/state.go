@@ -59,15 +59,19 @@ func Seen(d *spexv1.DeviationInfo) (count uint64, last int64) {
 func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	count, last := Seen(d)
 	var again bool
+	happened := lastHappened(d)
 	decide := func(t *spexv1.Triage, since bool) {
+		// What arrives late may be from before the decision. Without an event time, the clock of its shard decides nothing.
+		old := happened != last && happened <= nanos(t.Time)
 		if d.Triage == nil || nanos(t.Time) > nanos(d.Triage.Time) {
-			d.Triage, again = t, since
+			d.Triage, again = t, since && !old
 		}
 	}
 	if m := s.decision(d.Id); m != nil {
 		// The clocks of shards differ, and counts fall with an acceptance, so neither alone would do. Once all findings that a
 		// deviation has kept are withdrawn, its last time is only an estimate.
-		exact := d.Withdrawn == 0 || len(d.Occurrences) > 0
+		lastIsGone := d.Kind == Step && d.Count > 0 && d.LastHappenedTime != nil && d.LastInstance == ""
+		exact := (d.Withdrawn == 0 || len(d.Occurrences) > 0) && !lastIsGone
 		decide(&spexv1.Triage{State: m.State, Owner: m.Owner, Note: m.Note, Principal: m.Principal, Time: Timestamp(m.Time), Until: Timestamp(m.Until)},
 			count > m.SeenCount || exact && last > m.SeenTime)
 	}

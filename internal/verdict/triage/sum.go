@@ -11,6 +11,10 @@ import (
 
 // Add adds a part of a deviation to another. It keeps up to so many occurrences.
 func Add(into, d *spexv1.DeviationInfo, occurrences int) {
+	addSettling(into, d)
+	if into.LastHappenedTime != nil || d.GetLastHappenedTime() != nil {
+		into.LastHappenedTime = Timestamp(max(lastHappened(into), lastHappened(d)))
+	}
 	into.Count, into.Withdrawn = into.Count+d.GetCount(), into.Withdrawn+d.GetWithdrawn()
 	into.Consequences = deviationsum.Consequences(into.GetConsequences(), d.GetConsequences())
 	into.WithdrawnConsequences += d.GetWithdrawnConsequences()
@@ -57,10 +61,7 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 // The newest finding that is left stands for the deviation.
 func withdraw(d *spexv1.DeviationInfo) {
 	d.Count -= min(d.Count, d.Withdrawn)
-	all := slices.Clone(d.Occurrences)
-	d.Occurrences = slices.DeleteFunc(d.Occurrences, func(o *spexv1.Occurrence) bool {
-		return d.Withdrawn > 0 && slices.ContainsFunc(all, func(w *spexv1.Occurrence) bool { return w.Withdrawn && w.Instance == o.Instance && w.Seq == o.Seq })
-	})
+	d.Occurrences = Standing(d.Occurrences)
 	if d.Kind == Step { // one that its run proves forbidden has two reports
 		d.Occurrences = slices.CompactFunc(d.Occurrences, func(a, b *spexv1.Occurrence) bool { return a.Instance == b.Instance && a.Seq == b.Seq })
 	} else if len(d.Occurrences) > 0 {
@@ -71,6 +72,28 @@ func withdraw(d *spexv1.DeviationInfo) {
 	for i := range d.Course {
 		owed, d.Course[i] = min(d.Course[i]+owed, 0), max(d.Course[i]+owed, 0)
 	}
+}
+
+// Standing removes the withdrawals from occurrences that begin with the newest, each with the finding before it. A step may be
+// accused again after a withdrawal.
+func Standing(list []*spexv1.Occurrence) []*spexv1.Occurrence {
+	type step struct {
+		instance string
+		seq      uint64
+	}
+	cleared := map[step]bool{}
+	return slices.DeleteFunc(list, func(o *spexv1.Occurrence) bool {
+		s := step{o.GetInstance(), o.GetSeq()}
+		if o.GetWithdrawn() {
+			cleared[s] = true
+		}
+		return cleared[s]
+	})
+}
+
+// lastHappened returns a time after which no finding of a part or a sum happened, in Unix nanoseconds.
+func lastHappened(d *spexv1.DeviationInfo) int64 {
+	return nanos(cmp.Or(d.GetLastHappenedTime(), d.GetLastStoredTime()))
 }
 
 // FirstAt returns when the first step of a deviation happened, in Unix nanoseconds, or 0 if that is not known.

@@ -156,6 +156,10 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " held"
 		case OutOfOrder:
 			clause = wording.Count(count, "step") + " dropped as out of order"
+		case OrderUnknown:
+			clause = wording.Count(count, "instance") + " with steps in an unknown order"
+		case Unsettled:
+			clause = "new findings have not settled"
 		case MaybeErased:
 			clause = wording.Count(count, "step") + " dropped as perhaps erased"
 		case MaybeRepeated:

@@ -5760,7 +5760,9 @@ type ListDeviationsRequest struct {
 	// Nodes set this for each other.
 	Periods *Periods `protobuf:"bytes,906,opt,name=periods,proto3" json:"periods,omitempty"`
 	// Look for deadlines that have passed and are not reported yet. They make a blind spot of the kind "due".
-	WithDue       bool `protobuf:"varint,940,opt,name=with_due,json=withDue,proto3" json:"with_due,omitempty"`
+	WithDue bool `protobuf:"varint,940,opt,name=with_due,json=withDue,proto3" json:"with_due,omitempty"`
+	// Tell findings that have settled from those that a late step is still likely to withdraw. Without it, all count at once.
+	Settling      *Settling `protobuf:"bytes,1000,opt,name=settling,proto3" json:"settling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5921,6 +5923,70 @@ func (x *ListDeviationsRequest) GetWithDue() bool {
 	return false
 }
 
+func (x *ListDeviationsRequest) GetSettling() *Settling {
+	if x != nil {
+		return x.Settling
+	}
+	return nil
+}
+
+// Settling says what a list does with findings that have not settled. It lists them, and if one of them would fail a gate, it has a
+// blind spot of the kind "unsettled". A gate then asks again.
+type Settling struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Once all findings that the cluster has received up to this time have settled, the list leaves out the later ones that have not.
+	// So a gate comes to an end under traffic. The blind spot has the time for the next request in its field since.
+	AwaitThrough *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=await_through,json=awaitThrough,proto3" json:"await_through,omitempty"`
+	// Only set Checked.settled_until, which is quicker.
+	OnlyTime      bool `protobuf:"varint,2,opt,name=only_time,json=onlyTime,proto3" json:"only_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Settling) Reset() {
+	*x = Settling{}
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Settling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Settling) ProtoMessage() {}
+
+func (x *Settling) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Settling.ProtoReflect.Descriptor instead.
+func (*Settling) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AwaitThrough
+	}
+	return nil
+}
+
+func (x *Settling) GetOnlyTime() bool {
+	if x != nil {
+		return x.OnlyTime
+	}
+	return false
+}
+
 // Occurrence is a step that deviated.
 type Occurrence struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5938,7 +6004,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5950,7 +6016,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5963,7 +6029,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6020,7 +6086,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6032,7 +6098,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6045,7 +6111,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6088,7 +6154,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6100,7 +6166,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6113,7 +6179,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Triage) GetState() string {
@@ -6183,14 +6249,19 @@ type Checked struct {
 	// Only without a specification: the steps of the namespace that wait for their causes.
 	Held uint64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
 	// The instances that exist.
-	Existing      uint64 `protobuf:"varint,9,opt,name=existing,proto3" json:"existing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Existing uint64 `protobuf:"varint,9,opt,name=existing,proto3" json:"existing,omitempty"`
+	// Only for a request with settling: the findings that the cluster has received up to this time have settled.
+	SettledUntil *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=settled_until,json=settledUntil,proto3" json:"settled_until,omitempty"`
+	// Between nodes only: what a shard has withdrawn from steps and instances, and what another shard has counted.
+	WithdrawnSteps     uint64 `protobuf:"varint,1001,opt,name=withdrawn_steps,json=withdrawnSteps,proto3" json:"withdrawn_steps,omitempty"`
+	WithdrawnInstances uint64 `protobuf:"varint,1002,opt,name=withdrawn_instances,json=withdrawnInstances,proto3" json:"withdrawn_instances,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6202,7 +6273,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6215,7 +6286,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Checked) GetSpec() string {
@@ -6281,12 +6352,33 @@ func (x *Checked) GetExisting() uint64 {
 	return 0
 }
 
+func (x *Checked) GetSettledUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SettledUntil
+	}
+	return nil
+}
+
+func (x *Checked) GetWithdrawnSteps() uint64 {
+	if x != nil {
+		return x.WithdrawnSteps
+	}
+	return 0
+}
+
+func (x *Checked) GetWithdrawnInstances() uint64 {
+	if x != nil {
+		return x.WithdrawnInstances
+	}
+	return 0
+}
+
 // BlindSpot is something that was not checked. It is neither a pass nor a deviation.
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "due", "log_ahead", "shard", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "order_unknown", "unsettled", "due", "log_ahead", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6311,7 +6403,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6415,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6428,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -6448,7 +6540,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6460,7 +6552,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6473,7 +6565,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -6618,13 +6710,19 @@ type DeviationInfo struct {
 	ExistingRows bool `protobuf:"varint,920,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
 	// Between nodes only: the consequences that a shard has withdrawn, and that another shard has counted.
 	WithdrawnConsequences uint64 `protobuf:"varint,1000,opt,name=withdrawn_consequences,json=withdrawnConsequences,proto3" json:"withdrawn_consequences,omitempty"`
+	// Between nodes only: no finding happened after this time, by its event time or its deadline. Unset means last_stored_time.
+	LastHappenedTime *timestamppb.Timestamp `protobuf:"bytes,1001,opt,name=last_happened_time,json=lastHappenedTime,proto3" json:"last_happened_time,omitempty"`
+	// Between nodes only: how many steps and consequences have not settled, and when the newest of the others was stored.
+	Unsettled             uint64                 `protobuf:"varint,1002,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
+	UnsettledConsequences uint64                 `protobuf:"varint,1003,opt,name=unsettled_consequences,json=unsettledConsequences,proto3" json:"unsettled_consequences,omitempty"`
+	LastSettledTime       *timestamppb.Timestamp `protobuf:"bytes,1004,opt,name=last_settled_time,json=lastSettledTime,proto3" json:"last_settled_time,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6636,7 +6734,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6649,7 +6747,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -6925,6 +7023,34 @@ func (x *DeviationInfo) GetWithdrawnConsequences() uint64 {
 	return 0
 }
 
+func (x *DeviationInfo) GetLastHappenedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastHappenedTime
+	}
+	return nil
+}
+
+func (x *DeviationInfo) GetUnsettled() uint64 {
+	if x != nil {
+		return x.Unsettled
+	}
+	return 0
+}
+
+func (x *DeviationInfo) GetUnsettledConsequences() uint64 {
+	if x != nil {
+		return x.UnsettledConsequences
+	}
+	return 0
+}
+
+func (x *DeviationInfo) GetLastSettledTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastSettledTime
+	}
+	return nil
+}
+
 // Rejection is the record of a review that found a deviation wrong.
 type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -6939,7 +7065,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6951,7 +7077,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6964,7 +7090,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -7020,7 +7146,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7032,7 +7158,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7045,7 +7171,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -7125,7 +7251,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7263,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7276,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -7201,7 +7327,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7213,7 +7339,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7226,7 +7352,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -7310,7 +7436,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7322,7 +7448,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7335,7 +7461,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -7392,7 +7518,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7404,7 +7530,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7417,7 +7543,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -7459,7 +7585,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7471,7 +7597,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7484,7 +7610,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -7556,7 +7682,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7568,7 +7694,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7581,7 +7707,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -7683,7 +7809,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7695,7 +7821,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7708,7 +7834,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -7751,7 +7877,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7763,7 +7889,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7776,7 +7902,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -7809,7 +7935,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7821,7 +7947,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7834,7 +7960,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -7890,7 +8016,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8028,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8041,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -7979,7 +8105,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7991,7 +8117,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8004,7 +8130,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GraphState) GetName() string {
@@ -8078,7 +8204,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8090,7 +8216,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8103,7 +8229,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -8174,7 +8300,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8186,7 +8312,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8199,7 +8325,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -8242,7 +8368,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8254,7 +8380,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8267,7 +8393,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -8363,7 +8489,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8375,7 +8501,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8388,7 +8514,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -8491,7 +8617,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8503,7 +8629,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8516,7 +8642,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -8566,7 +8692,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8578,7 +8704,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8591,7 +8717,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -8631,7 +8757,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8643,7 +8769,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8656,7 +8782,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -8711,7 +8837,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8723,7 +8849,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8736,7 +8862,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -8786,7 +8912,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8798,7 +8924,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8811,7 +8937,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -8980,7 +9106,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8992,7 +9118,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9005,7 +9131,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -9114,7 +9240,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9126,7 +9252,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9139,7 +9265,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -9241,7 +9367,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9253,7 +9379,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9266,7 +9392,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -9384,7 +9510,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9396,7 +9522,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9409,7 +9535,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -9457,7 +9583,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9469,7 +9595,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9482,7 +9608,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -9521,7 +9647,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9533,7 +9659,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9546,7 +9672,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 type GetVersionResponse struct {
@@ -9571,7 +9697,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9583,7 +9709,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9596,7 +9722,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -9684,7 +9810,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9696,7 +9822,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9709,7 +9835,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -9755,7 +9881,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9767,7 +9893,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9780,7 +9906,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 type GetSettingsResponse struct {
@@ -9794,7 +9920,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9806,7 +9932,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9819,7 +9945,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -9851,7 +9977,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9863,7 +9989,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9876,7 +10002,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -9927,7 +10053,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9939,7 +10065,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9952,7 +10078,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -9996,7 +10122,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10008,7 +10134,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10021,7 +10147,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -10087,7 +10213,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10099,7 +10225,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10112,7 +10238,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -10151,7 +10277,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10163,7 +10289,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10176,7 +10302,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 type GetPlanResponse struct {
@@ -10203,7 +10329,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10215,7 +10341,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10228,7 +10354,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -10298,7 +10424,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10310,7 +10436,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10323,7 +10449,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -10353,7 +10479,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10365,7 +10491,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10378,7 +10504,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -10422,7 +10548,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10434,7 +10560,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10447,7 +10573,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -10482,7 +10608,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10494,7 +10620,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10507,7 +10633,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -10536,7 +10662,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10548,7 +10674,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10561,7 +10687,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -10589,7 +10715,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10601,7 +10727,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10614,7 +10740,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -10639,7 +10765,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10651,7 +10777,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10664,7 +10790,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 type FinishUpgradeResponse struct {
@@ -10678,7 +10804,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10690,7 +10816,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10703,7 +10829,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -10730,7 +10856,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10742,7 +10868,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10755,7 +10881,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -10774,7 +10900,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10786,7 +10912,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10799,7 +10925,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -10824,7 +10950,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10836,7 +10962,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10849,7 +10975,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11377,7 +11503,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
 	"\x12LearnModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
-	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\x90\x05\n" +
+	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xc0\x05\n" +
 	"\x15ListDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
@@ -11400,7 +11526,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05since\x18\x88\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x121\n" +
 	"\x05until\x18\x89\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
 	"\aperiods\x18\x8a\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\x12\x1a\n" +
-	"\bwith_due\x18\xac\a \x01(\bR\awithDue\"\xe8\x01\n" +
+	"\bwith_due\x18\xac\a \x01(\bR\awithDue\x12.\n" +
+	"\bsettling\x18\xe8\a \x01(\v2\x11.spex.v1.SettlingR\bsettling\"h\n" +
+	"\bSettling\x12?\n" +
+	"\rawait_through\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fawaitThrough\x12\x1b\n" +
+	"\tonly_time\x18\x02 \x01(\bR\bonlyTime\"\xe8\x01\n" +
 	"\n" +
 	"Occurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
@@ -11422,7 +11552,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
 	"\n" +
-	"by_version\x18\a \x01(\x04R\tbyVersion\"\xf5\x02\n" +
+	"by_version\x18\a \x01(\x04R\tbyVersion\"\x93\x04\n" +
 	"\aChecked\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -11432,7 +11562,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\aoverdue\x18\x06 \x03(\v2\x1d.spex.v1.Checked.OverdueEntryR\aoverdue\x12\x18\n" +
 	"\apending\x18\a \x01(\x04R\apending\x12\x12\n" +
 	"\x04held\x18\b \x01(\x04R\x04held\x12\x1a\n" +
-	"\bexisting\x18\t \x01(\x04R\bexisting\x1a:\n" +
+	"\bexisting\x18\t \x01(\x04R\bexisting\x12@\n" +
+	"\rsettled_until\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fsettledUntil\x12(\n" +
+	"\x0fwithdrawn_steps\x18\xe9\a \x01(\x04R\x0ewithdrawnSteps\x120\n" +
+	"\x13withdrawn_instances\x18\xea\a \x01(\x04R\x12withdrawnInstances\x1a:\n" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd1\x02\n" +
@@ -11459,7 +11592,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xbf\f\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xaa\x0e\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -11504,7 +11637,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\x12\x1b\n" +
 	"\brejected\x18\x90\a \x01(\bR\brejected\x12$\n" +
 	"\rexisting_rows\x18\x98\a \x01(\bR\fexistingRows\x126\n" +
-	"\x16withdrawn_consequences\x18\xe8\a \x01(\x04R\x15withdrawnConsequences\"\x87\x01\n" +
+	"\x16withdrawn_consequences\x18\xe8\a \x01(\x04R\x15withdrawnConsequences\x12I\n" +
+	"\x12last_happened_time\x18\xe9\a \x01(\v2\x1a.google.protobuf.TimestampR\x10lastHappenedTime\x12\x1d\n" +
+	"\tunsettled\x18\xea\a \x01(\x04R\tunsettled\x126\n" +
+	"\x16unsettled_consequences\x18\xeb\a \x01(\x04R\x15unsettledConsequences\x12G\n" +
+	"\x11last_settled_time\x18\xec\a \x01(\v2\x1a.google.protobuf.TimestampR\x0flastSettledTime\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -11955,7 +12092,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 120)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -12022,134 +12159,135 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*LearnModelRequest)(nil),            // 62: spex.v1.LearnModelRequest
 	(*LearnModelResponse)(nil),           // 63: spex.v1.LearnModelResponse
 	(*ListDeviationsRequest)(nil),        // 64: spex.v1.ListDeviationsRequest
-	(*Occurrence)(nil),                   // 65: spex.v1.Occurrence
-	(*Periods)(nil),                      // 66: spex.v1.Periods
-	(*Triage)(nil),                       // 67: spex.v1.Triage
-	(*Checked)(nil),                      // 68: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 69: spex.v1.BlindSpot
-	(*DeviationSummary)(nil),             // 70: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 71: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 72: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 73: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 74: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 75: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 76: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 77: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 78: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 79: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 80: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 81: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 82: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 83: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 84: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 85: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 86: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 87: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 88: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 89: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 90: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 91: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 92: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 93: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 94: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 95: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 96: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 97: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 98: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 99: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 100: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 101: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 102: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 103: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 104: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 105: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 106: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 107: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 108: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 109: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 110: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 111: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 112: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 113: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 114: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 115: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 116: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 117: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 118: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 119: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 120: spex.v1.NotificationTest
-	nil,                                  // 121: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 122: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 123: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 124: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 125: spex.v1.HeldStep.DataEntry
-	nil,                                  // 126: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 127: spex.v1.Instance.MetaEntry
-	nil,                                  // 128: spex.v1.Step.DataEntry
-	nil,                                  // 129: spex.v1.Checked.OverdueEntry
-	(*timestamppb.Timestamp)(nil),        // 130: google.protobuf.Timestamp
-	(*v1.Position)(nil),                  // 131: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 132: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 133: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 134: spex.types.v1.Once
-	(v1.LossReason)(0),                   // 135: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 136: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 137: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 138: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 139: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 140: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 141: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 142: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 143: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 144: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 145: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 146: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 147: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 148: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 149: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 150: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 151: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 152: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 153: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 154: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 155: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 156: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 157: spex.types.v1.Notifications
+	(*Settling)(nil),                     // 65: spex.v1.Settling
+	(*Occurrence)(nil),                   // 66: spex.v1.Occurrence
+	(*Periods)(nil),                      // 67: spex.v1.Periods
+	(*Triage)(nil),                       // 68: spex.v1.Triage
+	(*Checked)(nil),                      // 69: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 70: spex.v1.BlindSpot
+	(*DeviationSummary)(nil),             // 71: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 72: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 73: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 74: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 75: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 76: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 77: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 78: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 79: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 80: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 81: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 82: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 83: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 84: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 85: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 86: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 87: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 88: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 89: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 90: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 91: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 92: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 93: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 94: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 95: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 96: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 97: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 98: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 99: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 100: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 101: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 102: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 103: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 104: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 105: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 106: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 107: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 108: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 109: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 110: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 111: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 112: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 113: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 114: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 115: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 116: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 117: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 118: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 119: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 120: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 121: spex.v1.NotificationTest
+	nil,                                  // 122: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 123: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 124: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 125: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 126: spex.v1.HeldStep.DataEntry
+	nil,                                  // 127: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 128: spex.v1.Instance.MetaEntry
+	nil,                                  // 129: spex.v1.Step.DataEntry
+	nil,                                  // 130: spex.v1.Checked.OverdueEntry
+	(*timestamppb.Timestamp)(nil),        // 131: google.protobuf.Timestamp
+	(*v1.Position)(nil),                  // 132: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 133: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 134: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 135: spex.types.v1.Once
+	(v1.LossReason)(0),                   // 136: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 137: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 138: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 139: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 140: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 141: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 142: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 143: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 144: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 145: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 146: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 147: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 148: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 149: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 150: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 151: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 152: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 153: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 154: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 155: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 156: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 157: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 158: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	121, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	130, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	122, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	130, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	123, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	130, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	131, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	124, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	132, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	133, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	134, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	130, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	130, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	130, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	125, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	130, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	130, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	130, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	135, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	136, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	137, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	138, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	126, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	122, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	131, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	123, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	131, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	124, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	131, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	132, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	125, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	133, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	134, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	135, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	131, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	131, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	131, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	126, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	131, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	131, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	131, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	136, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	137, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	138, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	139, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	127, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	29,  // 23: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 24: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	139, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	140, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	141, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	142, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	143, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	140, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	141, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	142, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	143, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	144, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 30: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	16,  // 31: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	144, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	145, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	18,  // 33: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	21,  // 34: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 35: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -12159,32 +12297,32 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	23,  // 39: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	24,  // 40: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 41: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	144, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	145, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	19,  // 43: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	37,  // 44: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 45: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 46: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	127, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	130, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	130, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	130, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	138, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	130, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	130, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	128, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	131, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	131, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	131, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	139, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	131, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	131, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	28,  // 54: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	131, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	130, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	130, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	130, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	130, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	136, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	137, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	138, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	139, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	128, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	140, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	142, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	145, // 67: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	132, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	131, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	131, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	131, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	131, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	137, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	138, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	139, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	140, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	129, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	141, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	143, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	146, // 67: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
 	27,  // 68: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 69: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 70: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -12197,223 +12335,228 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 77: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 78: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 79: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	144, // 80: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	145, // 80: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	27,  // 81: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	34,  // 82: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 83: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	130, // 84: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	131, // 84: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	34,  // 85: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	146, // 86: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	147, // 87: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	148, // 88: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	148, // 89: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	148, // 90: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	148, // 91: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	147, // 86: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	148, // 87: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	149, // 88: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	149, // 89: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	149, // 90: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	149, // 91: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 92: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	130, // 93: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	131, // 93: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 94: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	147, // 95: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	148, // 95: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
 	45,  // 96: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	146, // 97: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	147, // 97: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	50,  // 98: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	34,  // 99: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	50,  // 100: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	148, // 101: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	149, // 101: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	54,  // 102: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	56,  // 103: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	34,  // 104: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	130, // 105: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	130, // 106: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	131, // 105: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	131, // 106: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	55,  // 107: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	55,  // 108: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	130, // 109: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	148, // 110: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	148, // 111: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	131, // 109: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	149, // 110: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	149, // 111: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 112: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	58,  // 113: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 114: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	50,  // 115: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	148, // 116: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	149, // 116: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	58,  // 117: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	50,  // 118: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	148, // 119: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	149, // 119: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	50,  // 120: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 121: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	148, // 122: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	149, // 122: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 123: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	130, // 124: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	130, // 125: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	66,  // 126: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	130, // 127: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	130, // 128: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	130, // 129: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	149, // 130: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	130, // 131: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	130, // 132: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	130, // 133: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	129, // 134: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	65,  // 135: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	130, // 136: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	148, // 137: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	136, // 138: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	130, // 139: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	130, // 140: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	150, // 141: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 142: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	138, // 143: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 144: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 145: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	130, // 146: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	130, // 147: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	151, // 148: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	130, // 149: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 150: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	135, // 151: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	130, // 152: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	148, // 153: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	130, // 154: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 155: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 156: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 157: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	148, // 158: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 159: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	148, // 160: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	152, // 161: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	130, // 162: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	130, // 163: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	130, // 164: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	148, // 165: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 166: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 167: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	81,  // 168: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	82,  // 169: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	148, // 170: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	130, // 171: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	130, // 172: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 173: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	148, // 174: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 175: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	86,  // 176: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	84,  // 177: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	85,  // 178: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 179: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 180: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	91,  // 181: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	89,  // 182: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 183: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 184: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 185: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 186: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 187: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	153, // 188: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	154, // 189: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	90,  // 190: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	130, // 191: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	140, // 192: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	130, // 193: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	149, // 194: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	155, // 195: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	156, // 196: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 197: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	157, // 198: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	94,  // 199: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	93,  // 200: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	95,  // 201: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	95,  // 202: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	130, // 203: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	97,  // 204: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	98,  // 205: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	130, // 206: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	149, // 207: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	101, // 208: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	101, // 209: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	149, // 210: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	101, // 211: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 212: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	149, // 213: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	106, // 214: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	106, // 215: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	106, // 216: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	107, // 217: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	98,  // 218: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 219: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	149, // 220: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	120, // 221: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 222: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 223: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 224: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 225: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 226: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 227: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 228: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 229: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 230: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 231: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 232: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 233: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 234: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 235: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 236: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 237: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 238: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 239: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 240: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 241: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 242: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 243: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 244: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 245: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	83,  // 246: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	92,  // 247: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	99,  // 248: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	102, // 249: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	104, // 250: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	108, // 251: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	110, // 252: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	112, // 253: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	114, // 254: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	116, // 255: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	118, // 256: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 257: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 258: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 259: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 260: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 261: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 262: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 263: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 264: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 265: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 266: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 267: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 268: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 269: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 270: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 271: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 272: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 273: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 274: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 275: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 276: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	88,  // 277: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 278: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 279: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 280: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	87,  // 281: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	96,  // 282: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	100, // 283: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	103, // 284: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	105, // 285: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	109, // 286: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	111, // 287: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	113, // 288: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	115, // 289: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	117, // 290: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	119, // 291: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	257, // [257:292] is the sub-list for method output_type
-	222, // [222:257] is the sub-list for method input_type
-	222, // [222:222] is the sub-list for extension type_name
-	222, // [222:222] is the sub-list for extension extendee
-	0,   // [0:222] is the sub-list for field type_name
+	131, // 124: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	131, // 125: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	67,  // 126: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	65,  // 127: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	131, // 128: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	131, // 129: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	131, // 130: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	131, // 131: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	150, // 132: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	131, // 133: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	131, // 134: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	131, // 135: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	130, // 136: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	131, // 137: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	66,  // 138: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	131, // 139: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	149, // 140: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	137, // 141: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	131, // 142: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	131, // 143: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	151, // 144: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	73,  // 145: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	139, // 146: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	66,  // 147: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 148: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	131, // 149: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	131, // 150: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	152, // 151: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	131, // 152: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	68,  // 153: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	136, // 154: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	131, // 155: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	131, // 156: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	131, // 157: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	149, // 158: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	131, // 159: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 160: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	75,  // 161: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	75,  // 162: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	149, // 163: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 164: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	149, // 165: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	153, // 166: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	131, // 167: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	131, // 168: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	131, // 169: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	149, // 170: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 171: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	80,  // 172: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	82,  // 173: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	83,  // 174: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	149, // 175: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	131, // 176: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	131, // 177: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 178: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	149, // 179: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 180: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	87,  // 181: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	85,  // 182: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	86,  // 183: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	72,  // 184: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 185: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	92,  // 186: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	90,  // 187: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	72,  // 188: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	71,  // 189: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	69,  // 190: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	70,  // 191: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	67,  // 192: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	154, // 193: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	155, // 194: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	91,  // 195: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	131, // 196: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	141, // 197: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	131, // 198: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	150, // 199: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	156, // 200: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	157, // 201: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 202: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	158, // 203: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	95,  // 204: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	94,  // 205: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	96,  // 206: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	96,  // 207: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	131, // 208: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	98,  // 209: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	99,  // 210: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	131, // 211: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	150, // 212: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	102, // 213: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	102, // 214: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	150, // 215: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	102, // 216: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 217: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	150, // 218: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	107, // 219: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	107, // 220: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	107, // 221: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	108, // 222: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	99,  // 223: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 224: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	150, // 225: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	121, // 226: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 227: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 228: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 229: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 230: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 231: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 232: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 233: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 234: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 235: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 236: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 237: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 238: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 239: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 240: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 241: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 242: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 243: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 244: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 245: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 246: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 247: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	74,  // 248: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	77,  // 249: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	79,  // 250: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	84,  // 251: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	93,  // 252: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	100, // 253: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	103, // 254: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	105, // 255: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	109, // 256: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	111, // 257: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	113, // 258: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	115, // 259: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	117, // 260: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	119, // 261: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 262: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 263: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 264: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 265: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 266: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 267: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 268: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 269: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 270: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 271: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 272: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 273: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 274: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 275: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 276: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 277: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 278: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 279: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 280: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 281: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	89,  // 282: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	76,  // 283: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	78,  // 284: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	81,  // 285: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	88,  // 286: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	97,  // 287: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	101, // 288: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	104, // 289: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	106, // 290: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	110, // 291: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	112, // 292: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	114, // 293: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	116, // 294: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	118, // 295: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	120, // 296: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	262, // [262:297] is the sub-list for method output_type
+	227, // [227:262] is the sub-list for method input_type
+	227, // [227:227] is the sub-list for extension type_name
+	227, // [227:227] is the sub-list for extension extendee
+	0,   // [0:227] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -12438,17 +12581,17 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Delete)(nil),
 	}
 	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[65].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[85].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[94].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[102].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[66].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[86].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[95].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[103].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   120,
+			NumMessages:   121,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -160,7 +160,7 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		if err != nil && counts.Records == 0 {
 			return err
 		}
-		summary, standing := ingestToJSON(m.Name, counts), view.ReadStanding(ctx, a, c, m.Specs()...)
+		summary, standing := ingestToJSON(m.Name, counts), o.gates.ReadStanding(ctx, a, c, m.Specs()...)
 		summary.Specs = standing.JSON()
 		err = errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
 			summary.draw(w, p)

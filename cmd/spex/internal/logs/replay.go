@@ -176,7 +176,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		return runErr
 	}
 	timed := r.clock.on() && logcheck.HasTimeouts(r.definition)
-	standing := view.ReadStanding(ctx, a, r.client, f.spec)
+	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
 	out.Specs = standing.JSON()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		drawReplay(w, p, out, f.spec, timed)

@@ -133,7 +133,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 		}
 	}
 	req.WithDue = f.gates.Any()
-	resp, err := view.ListDeviations(ctx, a, c, req)
+	resp, err := f.gates.List(ctx, a, c, req)
 	if err != nil {
 		return err
 	}

@@ -133,6 +133,8 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 	if err := atomicfile.Write(path, 0o644, func(w io.Writer) error { return model.Encode(w, &file) }); err != nil {
 		return modelExportJSON{}, err
 	}
+	// 'spex check' fails for each deviating step in the file, so the file waits like a gate. If that fails, so does Write.
+	view.Gates{Deviation: true}.ReadStanding(ctx, a, c, name)
 	if err := happened.Write(ctx, c, path, info); err != nil {
 		return modelExportJSON{}, err
 	}

@@ -65,11 +65,25 @@ type worstJSON struct {
 }
 
 // ReadStanding reads the lists, also after an interrupt. A gate fails if that does.
-func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...string) (s Standing) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
-	defer cancel()
+func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...string) Standing {
+	return Gates{}.ReadStanding(ctx, a, c, specs...)
+}
+
+// ReadStanding is the function of that name, and waits until the findings have settled that the gates are about.
+func (g Gates) ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...string) (s Standing) {
+	list := func(req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
+		defer cancel()
+		return ListDeviations(ctx, a, c, req)
+	}
+	read := list
+	if g.Any() {
+		read = func(req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+			return awaitSettled(ctx, a, req, list, g.waits)
+		}
+	}
 	for _, name := range specs {
-		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, WithDue: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		resp, err := read(&spexv1.ListDeviationsRequest{Spec: name, WithDue: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 		if err != nil {
 			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
 			break

@@ -173,7 +173,7 @@ groups:
           summary: "Spex: {{ $labels.specification }} deviates in {{ $value }} ways that nobody has reviewed"
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --spec {{ $labels.specification }}"
       - alert: SpexDeviationsOpen
-        # It waits for late steps that withdraw the findings, and ends when each deviation is marked as known or fixed.
+        # It counts only findings that have settled, and ends when each deviation is marked as known or fixed.
         expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing) > 0
         for: 5m
         labels: {severity: warning}
@@ -199,19 +199,25 @@ groups:
           summary: "Spex: a source of {{ $labels.specification }} is behind or stopped, so its deadlines are not checked"
       - alert: SpexForbiddenSteps
         # In the last half hour, and also in the day before it. Unlike SpexDeviations, a rejection does not end it.
-        # The last line ends it when the specification is deleted.
+        # The last line but one ends it when the specification is deleted. The last line waits until a step has settled.
         expr: |
-          sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[30m])) > 0
-            and sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m)) > 0
+          sum by (cluster, job, namespace, exported_namespace, specification) (
+              increase(spex_steps_total{conformance="forbidden"}[30m]) or -increase(spex_steps_withdrawn_total[30m])) > 0.5
+            and sum by (cluster, job, namespace, exported_namespace, specification) (
+              increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m) or -increase(spex_steps_withdrawn_total[1d] offset 30m)) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification) spex_steps_total
+            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Spex: instances of {{ $labels.specification }} keep taking forbidden steps"
       - alert: SpexRulesBroken
+        # The last line waits until a broken rule of the specification has settled.
         expr: |
-          sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="broken"}[1h])) > 0
+          sum by (cluster, job, namespace, exported_namespace, specification, rule) (
+              increase(spex_rule_results_total{result="broken"}[1h]) or -increase(spex_rule_results_total{result="withdrawn"}[1h])) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state{kind="rule_broken", state!="fixed"})
         labels: {severity: warning}
         annotations:
           summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} was broken"
@@ -221,6 +227,7 @@ groups:
           sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="overdue"}[1h]))
             - sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="withdrawn"}[1h])) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state{kind="rule_overdue"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -229,6 +236,7 @@ groups:
         expr: |
           sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="unchecked"}[1h])) > 0
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_blind_spots{kind="rule_unchecked"})
         labels: {severity: info}
         annotations:
           summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} could not be checked"

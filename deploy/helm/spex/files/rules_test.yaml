@@ -168,6 +168,25 @@ tests:
       - {eval_time: 22m, alertname: SpexDeadlinesMissed, exp_alerts: []}
       - {eval_time: 7m, alertname: SpexRulesUnchecked, exp_alerts: [{exp_labels: {severity: info, namespace: shop, specification: order, rule: once}, exp_annotations: {summary: "Spex: the rule once of order could not be checked"}}]}
       - {eval_time: 20m, alertname: SpexRulesUnchecked, exp_alerts: []}
+  # Steps are forbidden and a rule is broken, and late steps withdraw all. From minute 50 on, a finding of each kind stands.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="order", conformance="forbidden"}', values: "0+10x70"}
+      - {series: 'spex_steps_withdrawn_total{instance="n1", namespace="shop", specification="order"}', values: "0 8+9x69"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="covered", result="broken"}', values: "0x5 3x43 4x20"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="covered", result="withdrawn"}', values: "0x7 3x62"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="other", result="broken"}', values: "0x5 3x64"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="other", result="withdrawn"}', values: "0x7 3x62"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="once", result="unchecked"}', values: "0x5 1x64"}
+      - {series: 'spex_deviations_failing{instance="n2", namespace="shop", specification="order"}', values: "0x49 2x20"}
+      - {series: 'spex_deviations_by_state{instance="n2", namespace="shop", specification="order", kind="rule_broken", state="open"}', values: "_x50 1x20"}
+      - {series: 'spex_deviations_by_state{instance="n2", namespace="shop", specification="order", kind="step", state="open"}', values: "_x50 1x20"}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: SpexRulesBroken, exp_alerts: []}
+      - {eval_time: 7m, alertname: SpexRulesUnchecked, exp_alerts: []}
+      - {eval_time: 45m, alertname: SpexForbiddenSteps, exp_alerts: []}
+      - {eval_time: 52m, alertname: SpexRulesBroken, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order, rule: covered}, exp_annotations: {summary: "Spex: the rule covered of order was broken"}}]}
+      - {eval_time: 60m, alertname: SpexForbiddenSteps, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: instances of order keep taking forbidden steps"}}]}
   # A specification is deleted.
   - interval: 1m
     input_series:

@@ -30,8 +30,12 @@ type NotifyState struct {
 	// Where the sender continues to read reports. The topics count all reports before it.
 	Cursor string `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// The number of the newest message.
-	LastMessage   uint64   `protobuf:"varint,2,opt,name=last_message,json=lastMessage,proto3" json:"last_message,omitempty"`
-	Topics        []*Topic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	LastMessage uint64   `protobuf:"varint,2,opt,name=last_message,json=lastMessage,proto3" json:"last_message,omitempty"`
+	Topics      []*Topic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	// Set while findings wait until they have settled. The cursor then lies before the first of them, and the topics also count the
+	// other reports up to the id that read has for their shard.
+	Read          map[uint32]uint64  `protobuf:"bytes,4,rep,name=read,proto3" json:"read,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Waiting       []*WaitingFindings `protobuf:"bytes,5,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +91,82 @@ func (x *NotifyState) GetTopics() []*Topic {
 	return nil
 }
 
+func (x *NotifyState) GetRead() map[uint32]uint64 {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *NotifyState) GetWaiting() []*WaitingFindings {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// WaitingFindings says that the revisable findings of a specification wait, from those that were stored at a time on. Without a
+// specification it stands for all.
+type WaitingFindings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec          string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Since         int64                  `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingFindings) Reset() {
+	*x = WaitingFindings{}
+	mi := &file_spex_state_v1_notify_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingFindings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingFindings) ProtoMessage() {}
+
+func (x *WaitingFindings) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_notify_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingFindings.ProtoReflect.Descriptor instead.
+func (*WaitingFindings) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WaitingFindings) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *WaitingFindings) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *WaitingFindings) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // Topic is something that repeats, and that a message tells about: a transition that
 // deviates, a rule, or a state in which instances stay for too long.
 type Topic struct {
@@ -119,7 +199,7 @@ type Topic struct {
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_spex_state_v1_notify_proto_msgTypes[1]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -131,7 +211,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_notify_proto_msgTypes[1]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -144,7 +224,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{1}
+	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Topic) GetKind() string {
@@ -267,7 +347,7 @@ type Seen struct {
 
 func (x *Seen) Reset() {
 	*x = Seen{}
-	mi := &file_spex_state_v1_notify_proto_msgTypes[2]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -279,7 +359,7 @@ func (x *Seen) String() string {
 func (*Seen) ProtoMessage() {}
 
 func (x *Seen) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_notify_proto_msgTypes[2]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -292,7 +372,7 @@ func (x *Seen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seen.ProtoReflect.Descriptor instead.
 func (*Seen) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{2}
+	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Seen) GetCount() uint64 {
@@ -401,7 +481,7 @@ type NotifyMessage struct {
 
 func (x *NotifyMessage) Reset() {
 	*x = NotifyMessage{}
-	mi := &file_spex_state_v1_notify_proto_msgTypes[3]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +493,7 @@ func (x *NotifyMessage) String() string {
 func (*NotifyMessage) ProtoMessage() {}
 
 func (x *NotifyMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_notify_proto_msgTypes[3]
+	mi := &file_spex_state_v1_notify_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +506,7 @@ func (x *NotifyMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyMessage.ProtoReflect.Descriptor instead.
 func (*NotifyMessage) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{3}
+	return file_spex_state_v1_notify_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NotifyMessage) GetNumber() uint64 {
@@ -461,11 +541,20 @@ var File_spex_state_v1_notify_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\n" +
-	"\x1aspex/state/v1/notify.proto\x12\rspex.state.v1\x1a\x19spex/types/v1/types.proto\"v\n" +
+	"\x1aspex/state/v1/notify.proto\x12\rspex.state.v1\x1a\x19spex/types/v1/types.proto\"\xa3\x02\n" +
 	"\vNotifyState\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12!\n" +
 	"\flast_message\x18\x02 \x01(\x04R\vlastMessage\x12,\n" +
-	"\x06topics\x18\x03 \x03(\v2\x14.spex.state.v1.TopicR\x06topics\"\xbd\x03\n" +
+	"\x06topics\x18\x03 \x03(\v2\x14.spex.state.v1.TopicR\x06topics\x128\n" +
+	"\x04read\x18\x04 \x03(\v2$.spex.state.v1.NotifyState.ReadEntryR\x04read\x128\n" +
+	"\awaiting\x18\x05 \x03(\v2\x1e.spex.state.v1.WaitingFindingsR\awaiting\x1a7\n" +
+	"\tReadEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"Y\n" +
+	"\x0fWaitingFindings\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\"\xbd\x03\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -519,25 +608,29 @@ func file_spex_state_v1_notify_proto_rawDescGZIP() []byte {
 	return file_spex_state_v1_notify_proto_rawDescData
 }
 
-var file_spex_state_v1_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_spex_state_v1_notify_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_spex_state_v1_notify_proto_goTypes = []any{
-	(*NotifyState)(nil),   // 0: spex.state.v1.NotifyState
-	(*Topic)(nil),         // 1: spex.state.v1.Topic
-	(*Seen)(nil),          // 2: spex.state.v1.Seen
-	(*NotifyMessage)(nil), // 3: spex.state.v1.NotifyMessage
-	(*v1.Transition)(nil), // 4: spex.types.v1.Transition
+	(*NotifyState)(nil),     // 0: spex.state.v1.NotifyState
+	(*WaitingFindings)(nil), // 1: spex.state.v1.WaitingFindings
+	(*Topic)(nil),           // 2: spex.state.v1.Topic
+	(*Seen)(nil),            // 3: spex.state.v1.Seen
+	(*NotifyMessage)(nil),   // 4: spex.state.v1.NotifyMessage
+	nil,                     // 5: spex.state.v1.NotifyState.ReadEntry
+	(*v1.Transition)(nil),   // 6: spex.types.v1.Transition
 }
 var file_spex_state_v1_notify_proto_depIdxs = []int32{
-	1, // 0: spex.state.v1.NotifyState.topics:type_name -> spex.state.v1.Topic
-	4, // 1: spex.state.v1.Topic.transition:type_name -> spex.types.v1.Transition
-	2, // 2: spex.state.v1.Topic.seen:type_name -> spex.state.v1.Seen
-	3, // 3: spex.state.v1.Topic.message:type_name -> spex.state.v1.NotifyMessage
-	2, // 4: spex.state.v1.NotifyMessage.seen:type_name -> spex.state.v1.Seen
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	2, // 0: spex.state.v1.NotifyState.topics:type_name -> spex.state.v1.Topic
+	5, // 1: spex.state.v1.NotifyState.read:type_name -> spex.state.v1.NotifyState.ReadEntry
+	1, // 2: spex.state.v1.NotifyState.waiting:type_name -> spex.state.v1.WaitingFindings
+	6, // 3: spex.state.v1.Topic.transition:type_name -> spex.types.v1.Transition
+	3, // 4: spex.state.v1.Topic.seen:type_name -> spex.state.v1.Seen
+	4, // 5: spex.state.v1.Topic.message:type_name -> spex.state.v1.NotifyMessage
+	3, // 6: spex.state.v1.NotifyMessage.seen:type_name -> spex.state.v1.Seen
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_notify_proto_init() }
@@ -551,7 +644,7 @@ func file_spex_state_v1_notify_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_notify_proto_rawDesc), len(file_spex_state_v1_notify_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -648,9 +648,11 @@ type LedgerRecord struct {
 	// The newest first.
 	Recent []*ReportRecord `protobuf:"bytes,11,rep,name=recent,proto3" json:"recent,omitempty"`
 	// Pairs of a minute since 1970 and a count.
-	Course        []int64 `protobuf:"zigzag64,12,rep,packed,name=course,proto3" json:"course,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Course []int64 `protobuf:"zigzag64,12,rep,packed,name=course,proto3" json:"course,omitempty"`
+	// None of the findings that have left recent happened after this time. From feature level 10 on.
+	EarlierHappened int64 `protobuf:"varint,13,opt,name=earlier_happened,json=earlierHappened,proto3" json:"earlier_happened,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LedgerRecord) Reset() {
@@ -765,6 +767,13 @@ func (x *LedgerRecord) GetCourse() []int64 {
 		return x.Course
 	}
 	return nil
+}
+
+func (x *LedgerRecord) GetEarlierHappened() int64 {
+	if x != nil {
+		return x.EarlierHappened
+	}
+	return 0
 }
 
 type ShardHeader struct {
@@ -1543,9 +1552,11 @@ type DeviationRecord struct {
 	Withdrawn             uint64 `protobuf:"varint,1000,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	WithdrawnConsequences uint64 `protobuf:"varint,1001,opt,name=withdrawn_consequences,json=withdrawnConsequences,proto3" json:"withdrawn_consequences,omitempty"`
 	// Steps before last, the oldest first. One of them takes its place if it is withdrawn.
-	Earlier       []*Sighting `protobuf:"bytes,1002,rep,name=earlier,proto3" json:"earlier,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Earlier []*Sighting `protobuf:"bytes,1002,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	// When the last consequence happened; 0 if that is not known.
+	ConsequenceHappened int64 `protobuf:"varint,1010,opt,name=consequence_happened,json=consequenceHappened,proto3" json:"consequence_happened,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DeviationRecord) Reset() {
@@ -1723,6 +1734,13 @@ func (x *DeviationRecord) GetEarlier() []*Sighting {
 		return x.Earlier
 	}
 	return nil
+}
+
+func (x *DeviationRecord) GetConsequenceHappened() int64 {
+	if x != nil {
+		return x.ConsequenceHappened
+	}
+	return 0
 }
 
 // Sighting is one step of a deviation. Times are unix nanoseconds.
@@ -5333,7 +5351,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecision\x129\n" +
 	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermark\x120\n" +
 	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memoB\x06\n" +
-	"\x04kind\"\xc3\x03\n" +
+	"\x04kind\"\xee\x03\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
@@ -5349,7 +5367,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05first\x18\n" +
 	" \x01(\v2\x1b.spex.state.v1.ReportRecordR\x05first\x123\n" +
 	"\x06recent\x18\v \x03(\v2\x1b.spex.state.v1.ReportRecordR\x06recent\x12\x16\n" +
-	"\x06course\x18\f \x03(\x12R\x06course\"\xd6\x06\n" +
+	"\x06course\x18\f \x03(\x12R\x06course\x12)\n" +
+	"\x10earlier_happened\x18\r \x01(\x03R\x0fearlierHappened\"\xd6\x06\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -5435,7 +5454,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tSET_MODEL\x10\x01\x12\x0f\n" +
 	"\vSET_LEARNED\x10\x02\x12\x0f\n" +
 	"\vSET_PENDING\x10\x03\x12\x10\n" +
-	"\fSET_ACCEPTED\x10\x04\"\xf3\x06\n" +
+	"\fSET_ACCEPTED\x10\x04\"\xa7\a\n" +
 	"\x0fDeviationRecord\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
@@ -5461,7 +5480,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06course\x18\x84\a \x03(\x12R\x06course\x12\x1d\n" +
 	"\twithdrawn\x18\xe8\a \x01(\x04R\twithdrawn\x126\n" +
 	"\x16withdrawn_consequences\x18\xe9\a \x01(\x04R\x15withdrawnConsequences\x122\n" +
-	"\aearlier\x18\xea\a \x03(\v2\x17.spex.state.v1.SightingR\aearlier\"i\n" +
+	"\aearlier\x18\xea\a \x03(\v2\x17.spex.state.v1.SightingR\aearlier\x122\n" +
+	"\x14consequence_happened\x18\xf2\a \x01(\x03R\x13consequenceHappened\"i\n" +
 	"\bSighting\x12*\n" +
 	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1d\n" +

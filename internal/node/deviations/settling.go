@@ -1,0 +1,216 @@
+package deviations
+
+import (
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// reportPage is how many reports are read at a time.
+const reportPage = 1024
+
+// revisableKinds are the kinds of reports that a late step can withdraw, and that of withdrawals.
+var revisableKinds = []typesv1.ReportKind{
+	ledger.Step, ledger.Broken, ledger.Overdue, ledger.Timeout, ledger.Unchecked, typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
+}
+
+// partKey names a deviation in a version, and ruleName a rule of a specification.
+type (
+	partKey struct {
+		id      string
+		version uint64
+	}
+	ruleName struct{ spec, rule string }
+)
+
+// young finds the findings of a shard that have not settled, in its reports.
+type young struct {
+	shard *fsm.Shard
+	req   *spexv1.ListDeviationsRequest
+	// before and after are the ids of the last report before and after the counts were read.
+	before, after uint64
+	// until has the time up to which the findings of each specification have settled, in Unix nanoseconds. oldest is the earliest.
+	until  map[string]int64
+	oldest int64
+	parts  map[partKey]*spexv1.DeviationInfo
+	// revised has the specifications with young reports that are revisable or withdrawals.
+	revised   map[string]bool
+	unchecked map[ruleName]uint64
+}
+
+// settle adds to a response until when findings have settled, and how many have not. before is the id of the last report before the
+// response was begun.
+func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time, before uint64) {
+	y := young{
+		shard: r.shard, req: r.req, before: before, after: r.shard.LastReport(), until: map[string]int64{}, oldest: now.UnixNano(),
+		parts: map[partKey]*spexv1.DeviationInfo{}, revised: map[string]bool{}, unchecked: map[ruleName]uint64{},
+	}
+	horizon := catalog.Horizon()
+	for _, name := range r.settledSpecs(catalog) {
+		key := fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: name}
+		until := settle.Until(now, horizon.Of(key), r.shard.MissingSince(key, now, settle.Quiet))
+		r.of(name).SettledUntil = timestamppb.New(until)
+		y.until[name], y.oldest = until.UnixNano(), min(y.oldest, until.UnixNano())
+	}
+	if r.req.GetSettling().GetOnlyTime() {
+		return
+	}
+	for _, d := range resp.GetList() {
+		y.parts[partKey{d.GetId(), d.GetSpecVersion()}] = d
+	}
+	for _, d := range resp.GetDeviations() {
+		y.parts[partKey{triage.ID(triage.StepKey(d)), d.GetSpecVersion()}] = d
+	}
+	lost := r.shard.LostReports()
+	y.read(lost)
+	if next := r.shard.Reports(lost, fsm.ReportFilter{}, 1).Reports; lost > 0 && len(next) > 0 {
+		y.estimate(next[0].GetTime())
+	}
+	for _, d := range y.parts {
+		y.keepSettled(d)
+	}
+	for name, n := range y.unchecked {
+		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Unsettled, Spec: name.spec, Rule: name.rule, Count: n})
+	}
+}
+
+// settledSpecs returns the specifications for which a response says until when their findings have settled.
+func (r reader) settledSpecs(catalog *fsm.Catalog) (names []string) {
+	if r.req.GetSettling().GetOnlyTime() && r.req.GetSpec() != "" { // also a deleted one, whose instances go on
+		return []string{r.req.GetSpec()}
+	}
+	for _, v := range catalog.Specs(r.req.GetNamespace()) {
+		if r.req.GetSpec() == "" || r.req.GetSpec() == v.Key.Name {
+			names = append(names, v.Key.Name)
+		}
+	}
+	return names
+}
+
+// read counts the young findings, the newest first, down to the reports that are lost. It goes on until it has the newest settled
+// finding of each deviation that has young ones.
+func (y *young) read(lost uint64) {
+	filter := fsm.ReportFilter{Namespace: y.req.GetNamespace(), Kinds: revisableKinds, Backward: true}
+	if y.req.GetSpec() != "" {
+		filter.Specs = []string{y.req.GetSpec()}
+	}
+	withdrawn, sought := map[settle.Finding]bool{}, map[*spexv1.DeviationInfo]bool{}
+	found := map[*spexv1.DeviationInfo]int64{}
+	defer func() {
+		for d, at := range found {
+			if d.Unsettled+d.UnsettledConsequences > 0 {
+				d.LastSettledTime = triage.Timestamp(at)
+			}
+		}
+	}()
+	for next, more := y.after+1, true; more; {
+		page := y.shard.Reports(next, filter, reportPage)
+		for _, r := range page.Reports {
+			if r.GetId() <= lost || r.GetTime() <= y.oldest && len(sought) == 0 {
+				return
+			}
+			spec := r.GetSpec().GetName()
+			until, known := y.until[spec]
+			isYoung := known && r.GetTime() > until
+			if r.GetFinding().GetWithdrawn() {
+				// The counts may still have a finding that was withdrawn while they were read.
+				withdrawn[findingOf(r)] = r.GetId() <= y.before
+				y.revised[spec] = y.revised[spec] || isYoung
+				continue
+			}
+			key, _ := ledger.KeyOf(r)
+			d := y.parts[partKey{triage.ID(key), key.Version}]
+			switch unsettled := isYoung && r.GetRevisable(); {
+			case withdrawn[findingOf(r)]:
+			case key.Kind == ledger.Unchecked && unsettled:
+				y.unchecked[ruleName{spec, key.Rule}]++
+			case key.Kind == ledger.Unchecked, d == nil:
+			case !unsettled:
+				found[d] = max(found[d], r.GetTime())
+				delete(sought, d)
+			default:
+				y.revised[spec] = true
+				countUnsettled(d, r)
+				if found[d] == 0 {
+					sought[d] = true
+				}
+			}
+		}
+		next, more = page.Through, page.More
+	}
+}
+
+func countUnsettled(d *spexv1.DeviationInfo, r *statev1.ReportRecord) {
+	if r.GetKind() == ledger.Step && r.GetOrigin().GetDeviates() {
+		d.UnsettledConsequences++
+	} else {
+		d.Unsettled++
+	}
+}
+
+func findingOf(r *statev1.ReportRecord) settle.Finding {
+	step, f := r.GetStep(), r.GetFinding()
+	one := settle.Finding{Instance: step.GetKey().GetId(), Incarnation: step.GetIncarnation(), Seq: step.GetSeq(), Kind: settle.KindOf(r.GetKind(), f), Rule: f.GetRule()}
+	if one.Rule != "" {
+		one.Key = strings.Join(f.GetKey(), "\x00")
+	}
+	return one
+}
+
+// estimate makes up for the young reports that a storm has pushed out. They were stored before a time. The course of a deviation is
+// never lost, and has no withdrawn findings, but tells only the minute. So a finding may seem young for a minute longer.
+func (y *young) estimate(lostBefore int64) {
+	if lostBefore <= y.oldest {
+		return
+	}
+	byCourse := func(key ledger.Key, course ledger.Course) {
+		d, until := y.parts[partKey{triage.ID(key), key.Version}], y.until[key.Spec]
+		if d == nil || !y.revised[key.Spec] || lostBefore <= until || api.UnixNanos(d.GetLastStoredTime()) <= until {
+			return
+		}
+		d.Unsettled = max(d.Unsettled, sumOf(course.Spread(time.Unix(0, until).Truncate(time.Minute), time.Hour, 1)))
+		if d.Unsettled+d.Withdrawn >= d.Count {
+			d.UnsettledConsequences = d.GetConsequences().GetCount()
+		}
+	}
+	entries, _ := y.shard.Ledger(y.req.GetNamespace(), y.req.GetSpec())
+	for _, e := range entries {
+		if e.Kind != ledger.Unchecked && e.Kind != ledger.Lost {
+			byCourse(e.Key, e.Course)
+		}
+	}
+	y.shard.SelectDeviations(fsm.DeviationSelection{
+		Namespace: y.req.GetNamespace(), Spec: y.req.GetSpec(), Wants: func(fsm.SpecKey, model.Transition) bool { return false },
+		LeftOut: func(d fsm.DeviationCount) {
+			byCourse(ledger.Key{Spec: d.Spec.Name, Version: d.Spec.Version, Kind: ledger.Step, Transition: d.Transition}, d.Course)
+		},
+	})
+}
+
+// keepSettled corrects a part that has a settled finding for certain. The number of the young findings may be too high: it is
+// an estimate, or has findings that were made after the counts were read.
+func (y *young) keepSettled(d *spexv1.DeviationInfo) {
+	if d.Unsettled+d.UnsettledConsequences == 0 {
+		return
+	}
+	if d.LastSettledTime == nil && d.GetFirstInstance() != "" && api.UnixNanos(d.GetFirstTime()) <= y.until[d.GetSpec()] {
+		d.LastSettledTime = d.GetFirstTime()
+	}
+	standing := d.Count - min(d.Count, d.Withdrawn)
+	if d.LastSettledTime != nil && standing > 0 {
+		standing--
+	}
+	d.Unsettled = min(d.Unsettled, standing)
+	d.UnsettledConsequences = min(d.UnsettledConsequences, d.GetConsequences().GetCount())
+}

@@ -1,0 +1,71 @@
+// Package settle says when a finding has settled: when no late step is likely to withdraw it any more. Notifications, alerts, gates
+// and drills wait for that. Lists and watches do not.
+//
+// Each shard has one time for each specification, up to which its findings have settled: see Until. The list of deviations tells
+// the earliest of these times, and can leave out the findings after it. Those who follow the reports keep them in a Queue until then.
+// Only revisable findings wait.
+package settle
+
+import (
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// Quiet is how long no step from before a finding must have arrived. It covers the pauses between the retries of clients.
+	Quiet = 10 * time.Second
+	// Longest is the age at which a finding has settled in any case: a source may be gone, and a slow clock makes a backlog without an end.
+	Longest = 5 * time.Minute
+)
+
+// Until returns the time up to which the findings that a shard has stored have settled. missing has the times, in Unix nanoseconds,
+// from which on steps may still be on their way: watermarks, and the event times of steps that have just arrived.
+func Until(now time.Time, missing ...int64) time.Time {
+	until := now.Add(-Quiet).UnixNano()
+	for _, at := range missing {
+		until = min(until, at)
+	}
+	return time.Unix(0, max(until, now.Add(-Longest).UnixNano()))
+}
+
+// AwaitNone returns what asks a list for the settled findings alone.
+func AwaitNone() *spexv1.Settling {
+	return &spexv1.Settling{AwaitThrough: timestamppb.New(time.Unix(0, 0))}
+}
+
+// Finding is what the report of a finding and that of its withdrawal have in common.
+type Finding struct {
+	Namespace, Spec, Instance string
+	Incarnation, Seq          uint64
+	// Kind is DEVIATION for all reports about the verdict of the step.
+	Kind typesv1.ReportKind
+	// Key tells apart the findings of a rule with 'per'.
+	Rule, Key string
+}
+
+// KindOf returns Finding.Kind for a report of a kind, whose finding may be nil.
+func KindOf(kind typesv1.ReportKind, f *typesv1.Finding) typesv1.ReportKind {
+	switch kind {
+	case typesv1.ReportKind_REPORT_KIND_WITHDRAWN:
+		return f.GetKind()
+	case typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION:
+		return typesv1.ReportKind_REPORT_KIND_DEVIATION
+	}
+	return kind
+}
+
+func findingOf(r *spexv1.Report) Finding {
+	f := Finding{
+		Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Incarnation: r.GetIncarnation(), Seq: r.GetSeq(),
+		Kind: KindOf(r.GetKind(), r.GetFinding()), Rule: r.GetFinding().GetRule(),
+	}
+	if f.Rule != "" {
+		f.Key = strings.Join(r.GetFinding().GetKey(), "\x00")
+	}
+	return f
+}

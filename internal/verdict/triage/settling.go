@@ -1,0 +1,112 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/settle"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func hasUnsettled(d *spexv1.DeviationInfo) bool {
+	return d.GetUnsettled()+d.GetUnsettledConsequences() > 0
+}
+
+// lastSettled returns when the newest finding of a part or a sum was stored that has settled, in Unix nanoseconds.
+func lastSettled(d *spexv1.DeviationInfo) int64 {
+	if hasUnsettled(d) {
+		return nanos(d.GetLastSettledTime())
+	}
+	return nanos(d.GetLastStoredTime())
+}
+
+// addSettling is the part of Add for the findings that have not settled.
+func addSettling(into, d *spexv1.DeviationInfo) {
+	if hasUnsettled(into) || hasUnsettled(d) {
+		into.LastSettledTime = Timestamp(max(lastSettled(into), lastSettled(d)))
+		into.Unsettled += d.GetUnsettled()
+		into.UnsettledConsequences += d.GetUnsettledConsequences()
+	}
+}
+
+// awaits reports whether the caller still waits for the findings of a specification that have not settled.
+func awaits(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec string) bool {
+	through := req.GetSettling().GetAwaitThrough()
+	return through == nil || SettledUntil(checked, spec).Before(through.AsTime())
+}
+
+// SettledUntil returns the time up to which the findings of a specification have settled, or the Unix epoch if no shard has said so.
+func SettledUntil(checked []*spexv1.Checked, spec string) time.Time {
+	for _, c := range checked {
+		if c.GetSpec() == spec {
+			return c.GetSettledUntil().AsTime()
+		}
+	}
+	return time.Unix(0, 0)
+}
+
+// leaveOutUnsettled makes a sum say what it would without the findings that have not settled.
+func leaveOutUnsettled(d *spexv1.DeviationInfo) {
+	d.Count -= min(d.Count, d.Unsettled)
+	if c := d.Consequences; c != nil {
+		d.Consequences = &typesv1.Consequences{Count: c.Count - min(c.Count, d.UnsettledConsequences), Examples: c.Examples}
+	}
+	if d.LastSettledTime != nil {
+		d.LastStoredTime = d.LastSettledTime
+		d.LastHappenedTime = Timestamp(min(lastHappened(d), nanos(d.LastSettledTime)))
+	}
+	d.Unsettled, d.UnsettledConsequences = 0, 0
+}
+
+// ForUsers removes from a deviation what only nodes tell each other about its times and its settling.
+func ForUsers(d *spexv1.DeviationInfo) {
+	d.LastHappenedTime, d.LastSettledTime, d.Unsettled, d.UnsettledConsequences = nil, nil, 0, 0
+}
+
+// unsettledUnchecked returns how many unchecked results of a rule the list leaves out, since they have not settled.
+func (f Findings) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec, rule string) (n uint64) {
+	for _, b := range f.BlindSpots {
+		if b.Kind == Unsettled && b.Spec == spec && b.Rule == rule && !awaits(req, checked, spec) {
+			n += b.Count
+		}
+	}
+	return n
+}
+
+// unsettledSpots has a blind spot for each specification for whose findings a gate must wait. Its total is the number of failing
+// deviations with such findings, and its count the number of those that may not fail without them. Both are 0 if the findings
+// are only unchecked rules.
+func (f Findings) unsettledSpots(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo, now time.Time) (spots []*spexv1.BlindSpot) {
+	for _, c := range checked {
+		if req.GetSettling() == nil || !awaits(req, checked, c.Spec) {
+			continue
+		}
+		// A late step that withdraws one finding may make another, so the gate also waits for those of the next seconds.
+		b := &spexv1.BlindSpot{Kind: Unsettled, Spec: c.Spec, Since: timestamppb.New(now.Add(settle.Quiet))}
+		for _, d := range list {
+			if d.Spec != c.Spec || !d.Fails || !hasUnsettled(d) {
+				continue
+			}
+			b.Total++
+			if d.Count <= d.Unsettled || d.State == Back || req.GetSince() != nil {
+				b.Count++
+			}
+		}
+		unchecked := slices.ContainsFunc(f.BlindSpots, func(part *spexv1.BlindSpot) bool { return part.Kind == Unsettled && part.Spec == c.Spec })
+		switch {
+		case b.Total > 0:
+			b.Text = fmt.Sprintf("Late steps may still withdraw new findings of %s: try again in a moment.", wording.Count(b.Total, "deviation"))
+		case unchecked:
+			b.Text = "Late steps may still decide rules that are unchecked: try again in a moment."
+		default:
+			continue
+		}
+		spots = append(spots, b)
+	}
+	return spots
+}
