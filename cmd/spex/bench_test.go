@@ -105,6 +105,15 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 	}
 }
 
+// The server takes the late steps of bench for late, and finds the finished orders correct.
+func TestBenchSendsLateSteps(t *testing.T) {
+	s := presentSession(t)
+	s.says("bench --keep --workload orders --concurrency 1 --batch 3 --duration 20s --event-times --late 4", 0, "one step in 4 is late", "errors 0")
+	s.says("instance list --state delivered --limit 1 -o json", 0, `"conformance": "ok"`)
+	s.says(`instance list --where 'seq == 8 && (conformance != "ok" || !has_event_time)'`, 0, "No instances")
+	s.says("watch --from oldest --kind withdrawn --limit 1", 0, "takes back")
+}
+
 func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 	sh := newShell(startServer(t))
 	for _, flags := range [][]string{
@@ -121,6 +130,10 @@ func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 		{"--workload", "orders", "--mode", "async"},
 		{"--workload", "orders", "--under-way", "63"},
 		{"--under-way", "1000"},
+		{"--event-times", "--mode", "batch"},
+		{"--event-times", "--workload", "orders"},
+		{"--late", "10", "--workload", "orders", "--mode", "batch"},
+		{"--late", "2", "--event-times", "--workload", "orders", "--mode", "batch"},
 		{"--metrics-addr", "nowhere"},
 		{"--etcd-ca", "ca.crt"},
 	} {

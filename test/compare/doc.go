@@ -6,6 +6,7 @@
 //	go run ./test/compare
 //	go run ./test/compare --beside OLDER-SPEX --headline --duration 5s
 //	go run ./test/compare --beside OLDER-SPEX --together --rows orders-batch --under-way 300000 --duration 10s
+//	go run ./test/compare --beside OLDER-SPEX --etcd "" --rows orders-timed,orders-late --duration 10s
 //	go run ./test/compare --etcd "" --rows jsonl --duration 5s
 //	go run ./test/compare --etcd "" --rows http --turns 1 --duration 10s --profiles prof && go tool pprof prof/Spex.http.*
 //

@@ -37,6 +37,9 @@ type row struct {
 	needs string
 	// plain names the row that one with ingest is compared with.
 	plain string
+	// inOrder names the row that one with late steps is compared with. A build that judges by arrival finds deviations in
+	// late steps, so its own figures for them are no fair measure.
+	inOrder string
 	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took, if there is one.
 	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
 	kind   clusterKind
@@ -48,6 +51,7 @@ func allRows() []row {
 	const (
 		singles = "--concurrency 256 --instances 512"
 		batches = "--concurrency 32 --batch 50 --instances 2000"
+		orders  = "--workload orders --concurrency 32 --batch 50"
 	)
 	cost := []column{rate, serverTime, serverBytes}
 	return []row{
@@ -65,9 +69,11 @@ func allRows() []row {
 		{name: "jsonl", title: "spex ingest, JSON Lines", plain: "mode-batch", ingest: ingestJSONL},
 		{name: "postgres", title: "spex ingest, PostgreSQL", plain: "mode-batch", ingest: ingestPostgres},
 		{name: "orders", kind: forOrders, title: "orders, 256 single steps in flight", flags: "--workload orders --concurrency 256", needs: "--under-way", summary: cost},
-		{name: "orders-batch", kind: forOrders, title: "orders, 32 calls of 50 steps", flags: "--workload orders --concurrency 32 --batch 50", needs: "--under-way", summary: cost},
+		{name: "orders-batch", kind: forOrders, title: "orders, 32 calls of 50 steps", flags: orders, needs: "--under-way", summary: cost},
 		{name: "orders-stream", kind: forOrders, title: "orders, 1,024 in flight through streams", flags: "--workload orders --concurrency 1024", spexFlags: "--mode stream", needs: "--under-way"},
 		{name: "orders-ingest", kind: forOrders, title: "orders, spex ingest of JSON Lines", ingest: ingestOrders, summary: cost},
+		{name: "orders-timed", kind: forOrders, title: "orders in batches, with event times", flags: orders, spexFlags: "--event-times", needs: "--event-times"},
+		{name: "orders-late", kind: forOrders, title: "orders in batches, one step in ten late", flags: orders, spexFlags: "--event-times --late 10", needs: "--event-times", inOrder: "orders-timed"},
 	}
 }
 
@@ -91,7 +97,7 @@ func chooseRows(names string) ([]row, error) {
 	}
 	for _, r := range allRows() {
 		if slices.Contains(chosen, r.name) {
-			chosen = append(chosen, r.plain)
+			chosen = append(chosen, r.plain, r.inOrder)
 		}
 	}
 	return slices.DeleteFunc(allRows(), func(r row) bool {

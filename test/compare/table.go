@@ -167,6 +167,9 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			if plain := (cell{row.plain, s.name}); r[plain] != nil {
 				add("", "*ingest / --mode batch*", func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
 			}
+			if inOrder := (cell{row.inOrder, s.name}); r[inOrder] != nil && r[first] != nil {
+				add("", "*"+first.system+" / "+s.name+" in order*", func(col column) string { return "*" + r.ratio(first, inOrder, col) + "*" })
+			}
 			if c != first && r[first] != nil {
 				add("", "*"+first.system+" / "+s.name+"*", func(col column) string { return "*" + r.ratio(first, c, col) + "*" })
 			}

@@ -28,6 +28,8 @@ type ResultJSON struct {
 	Servers              int     `json:"servers_measured"`   // how many servers on this machine were measured
 	ServerBytes          float64 `json:"server_alloc_bytes"` // bytes that the servers of `--metrics-addr` together allocate for each transition; 0 without them
 	UnderWay             int     `json:"under_way"`          // the value of `--under-way`
+	EventTimes           bool    `json:"event_times"`        // the steps had event times
+	Late                 int     `json:"late"`               // one step in this many was late; 0 for none
 }
 
 // result describes a run that took a time by the clock, between two readings of the processor time.
@@ -50,6 +52,8 @@ func (r *run) result(took time.Duration, before, after usage) ResultJSON {
 		Concurrency:          r.flags.concurrency,
 		Instances:            len(r.traffic.instances()),
 		UnderWay:             r.flags.underWay,
+		EventTimes:           r.flags.eventTimes,
+		Late:                 r.flags.late,
 		Batch:                r.flags.batch,
 		ClientMicros:         perStep(own),
 		ServerMicros:         perStep(servers),
@@ -79,6 +83,11 @@ func draw(w io.Writer, p cli.Painter, b ResultJSON) {
 	l.Add("workload", b.Workload)
 	if b.UnderWay > 0 {
 		l.Add("under way", cli.Plural(b.UnderWay, "order"))
+	}
+	if b.Late > 0 {
+		l.Add("event times", fmt.Sprintf("one step in %d is late", b.Late))
+	} else if b.EventTimes {
+		l.Add("event times", "all steps are in order")
 	}
 	l.Write(w, p)
 }

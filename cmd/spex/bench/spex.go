@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -97,6 +98,9 @@ func (s *spex) finish(ctx context.Context) error {
 // request returns a step as part of a batch or a stream.
 func (s *spex) request(st step) *spexv1.TransitionRequest {
 	r := &spexv1.TransitionRequest{Id: st.id, Action: st.Action, ToState: st.To, Data: s.workload.data()}
+	if !st.at.IsZero() {
+		r.EventTime = timestamppb.New(st.at)
+	}
 	if st.begins() {
 		r.Begins, r.Spec, r.Meta, r.MinCatalogIndex = true, s.workload.specName(), s.workload.meta(), s.catalogIndex
 	}

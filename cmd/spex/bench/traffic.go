@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -17,7 +18,14 @@ type step struct {
 	spec.Transition
 	// seq is 1 for the step that begins an order in the state To, and counts its later steps. A step of a loop has 0.
 	seq int
+	// at is the event time, or zero for none.
+	at time.Time
+	// early is set for a step that is sent before the previous step of its order, and late for that previous step.
+	early, late bool
 }
+
+// lateGap is the time between a late step and the step that overtakes it.
+const lateGap = time.Microsecond
 
 func (s step) begins() bool { return s.seq == 1 }
 
@@ -54,7 +62,13 @@ func (l *loop) instances() []string { return l.ids }
 // orders keeps a number of orders under way. The next step is that of a random order with no step in flight, so there must be no
 // more steps in flight than orders. A new order replaces one that has ended, or whose step has failed.
 type orders struct {
-	mu sync.Mutex
+	// timed gives each step an event time. If lateEvery is above 0, one step in that many is late.
+	timed     bool
+	lateEvery int
+
+	mu sync.Mutex // guards the fields below
+	// sinceLate counts the steps towards the next late one.
+	sinceLate int
 	// waiting has the next step of each order with none in flight. The zero step stands for a new order.
 	waiting []step
 	ids     []string
@@ -68,7 +82,30 @@ func (o *orders) next() step {
 	i, last := rand.IntN(len(o.waiting)), len(o.waiting)-1
 	s := o.waiting[i]
 	o.waiting[i], o.waiting = o.waiting[last], o.waiting[:last]
-	return o.orNew(s)
+	return o.delayLocked(o.stamp(o.orNew(s)))
+}
+
+// stamp gives a step the present as its event time, unless it has happened earlier.
+func (o *orders) stamp(s step) step {
+	if o.timed && !s.late {
+		s.at = time.Now()
+	}
+	return s
+}
+
+// delayLocked returns the step to send now: s, or the next step of its order if it is time for a late step. The beginning and
+// the last step of an order are never late.
+func (o *orders) delayLocked(s step) step {
+	o.sinceLate++
+	due := o.lateEvery > 0 && o.sinceLate >= o.lateEvery
+	canWait := !s.late && !s.begins() && s.seq <= len(orderSteps)
+	if !due || !canWait {
+		return s
+	}
+	o.sinceLate -= o.lateEvery
+	next := s.after()
+	next.at, next.early = s.at.Add(lateGap), true
+	return next
 }
 
 // orNew begins an order in the place of the zero step. The caller holds the lock.
@@ -80,12 +117,20 @@ func (o *orders) orNew(s step) step {
 	return s
 }
 
-// after returns the next step of the same order, or the zero step.
+// after returns the step of the same order that is sent next, or the zero step.
 func (s step) after() step {
-	if s.seq > len(orderSteps) {
+	next := step{id: s.id, seq: s.seq + 1}
+	switch {
+	case s.early:
+		next.seq, next.at, next.late = s.seq-1, s.at.Add(-lateGap), true
+	case s.late:
+		next.seq = s.seq + 2
+	}
+	if next.seq > len(orderSteps)+1 {
 		return step{}
 	}
-	return step{id: s.id, Transition: orderSteps[s.seq-1], seq: s.seq + 1}
+	next.Transition = orderSteps[next.seq-2]
+	return next
 }
 
 func (o *orders) answered(s step, acknowledged bool) {
@@ -111,7 +156,7 @@ func (o *orders) age() [][]step {
 	rounds := make([][]step, len(orderSteps))
 	for i := range o.waiting {
 		for round := range i % (len(orderSteps) + 1) {
-			s := o.orNew(o.waiting[i])
+			s := o.stamp(o.orNew(o.waiting[i]))
 			rounds[round], o.waiting[i] = append(rounds[round], s), s.after()
 		}
 	}
