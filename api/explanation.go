@@ -71,6 +71,38 @@ func (w *originWords) of(o fsm.Outcome, j *typesv1.Judgement) string {
 	return w.text
 }
 
+// outOfOrder explains EFFECT_OUT_OF_ORDER.
+const outOfOrder = "The step is dropped, and counts as not checked: the instance has taken a later step, and this one cannot take its place before that."
+
+// explainMove returns, with a leading blank, the sentences for a forbidden step that is not where it arrived, since a wrong clock
+// may be to blame. late says that the step has passed others, and passed that others have passed it.
+func explainMove(c string, late, passed bool) string {
+	const advice = " If that order is wrong, check the clocks of the senders."
+	switch {
+	case c != conformance.Forbidden:
+		return ""
+	case late:
+		return " The step was moved before a step that arrived earlier, but happened later." + advice
+	case passed:
+		return " The step was moved behind a step that arrived later, but happened earlier." + advice
+	}
+	return ""
+}
+
+// explainReportedMove is explainMove for the step of a report, as its history has it now.
+func explainReportedMove(machine *fsm.Shard, r *statev1.ReportRecord) string {
+	if !r.GetRevisable() {
+		return ""
+	}
+	ref := fsm.StepRefOf(r.GetStep())
+	v, _, ok := machine.InstanceAt(ref.Key)
+	if !ok || v.Incarnation != ref.Incarnation {
+		return ""
+	}
+	s, _ := v.Step(ref.Seq) // a step that is not kept has no conformance
+	return explainMove(s.Conformance, s.Late, s.Place > s.Seq)
+}
+
 func explainHeld(h *fsm.HeldView) string {
 	return fmt.Sprintf("The step is stored, and is judged once %s has arrived or its hold ends.", wording.List(h.WaitsFor, "and"))
 }

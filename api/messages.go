@@ -28,6 +28,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
 	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()
 	m.Links, m.MoreLinks = v.Links()
+	m.OrderUnknown = v.OrderUnknown
 	expected := v.Expected()
 	for _, e := range expected[:min(len(expected), maxExpected)] {
 		m.Expected = append(m.Expected, &spexv1.Expectation{Rule: e.Rule, Key: e.Key, Seq: e.Seq, Deadline: timestamppb.New(e.Deadline), Overdue: e.Overdue})
@@ -127,14 +128,19 @@ func ExplainReport(machine *fsm.Shard, r *statev1.ReportRecord, m *spexv1.Report
 		m.Finding = machine.Finding(r)
 		if m.Explanation = m.Finding.Explanation; m.Kind == rules.Broken {
 			m.Conformance = conformance.Forbidden
+			m.Explanation += explainReportedMove(machine, r)
 		}
 	}
 	if r.GetJudgement() == nil && r.GetRunViolation() == nil {
 		return
 	}
 	o, j := machine.Outcome(r)
+	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN { // the judgement says what is withdrawn, and no longer holds
+		m.Judgement = judgement(j)
+		return
+	}
 	m.Judgement, m.RunViolation, m.Allowed = judgement(j), o.Proof, o.Conformance == conformance.New
-	m.Conformance, m.Explanation = o.Conformance, new(originWords).explain(o, m.Judgement)
+	m.Conformance, m.Explanation = o.Conformance, new(originWords).explain(o, m.Judgement)+explainReportedMove(machine, r)
 }
 
 // timeOf converts a time to a timestamp, and the zero time to nil.

@@ -66,7 +66,8 @@ func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.Rule
 	if machine.Origin() != nil {
 		for _, r := range unmatched[max(0, len(unmatched)-maxWithdrawals):] { // the oldest are nearest to the split
 			info := known[ruleKeyOfReport(r)]
-			f := &typesv1.Finding{Seq: r.GetFinding().GetSeq(), Deadline: r.GetFinding().GetDeadline(), Withdrawn: true, Revised: r.GetFinding().GetRevised()}
+			was := r.GetFinding()
+			f := &typesv1.Finding{Kind: was.GetKind(), Seq: was.GetSeq(), Deadline: was.GetDeadline(), Withdrawn: true, Revised: was.GetRevised()}
 			info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: r.GetStep().GetKey().GetId(), Time: timestampOf(r.GetTime()), Finding: f})
 		}
 	}
@@ -92,7 +93,7 @@ func (q quota) admits(f *typesv1.Finding, req *spexv1.ListDeviationsRequest) boo
 // addFindings adds to rules what the reports of the shard say about them. It returns the withdrawals whose findings the
 // reports lack, the newest first.
 func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) (unmatched []*statev1.ReportRecord) {
-	type deadline struct {
+	type subject struct {
 		kind typesv1.ReportKind
 		rule string
 		step fsm.StepRef
@@ -100,7 +101,7 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 	filter := fsm.ReportFilter{
 		Namespace: req.GetNamespace(), Backward: true, Kinds: []typesv1.ReportKind{rules.Broken, rules.Overdue, rules.Unchecked, typesv1.ReportKind_REPORT_KIND_WITHDRAWN},
 	}
-	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[deadline]*statev1.ReportRecord{}
+	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[subject]*statev1.ReportRecord{}
 	matched := map[*statev1.ReportRecord]bool{}
 	for _, info := range known {
 		quotas[info] = quota{}
@@ -109,7 +110,7 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 		page := machine.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
 			f := r.GetFinding()
-			switch info, d := known[ruleKeyOfReport(r)], (deadline{f.GetKind(), f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
+			switch info, d := known[ruleKeyOfReport(r)], (subject{f.GetKind(), f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
 			case f.GetWithdrawn():
 				if withdrawn[d] = r; info != nil {
 					unmatched = append(unmatched, r)
@@ -141,19 +142,21 @@ func MergeRules(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviat
 	return sortedRules(known, req)
 }
 
-// withoutWithdrawn removes the withdrawals, and the findings that they are about.
+// withoutWithdrawn removes the withdrawals, and the findings that they are about. A finding that was made again stays.
 func withoutWithdrawn(list []*spexv1.RuleOccurrence) []*spexv1.RuleOccurrence {
-	type deadline struct {
-		instance string
-		seq      uint64
-		due      int64
+	type subject struct {
+		instance  string
+		seq       uint64
+		due       int64
+		unchecked bool
 	}
-	of := func(o *spexv1.RuleOccurrence) deadline {
-		return deadline{o.GetInstance(), o.GetFinding().GetSeq(), UnixNanos(o.GetFinding().GetDeadline())}
+	of := func(o *spexv1.RuleOccurrence) subject {
+		f := o.GetFinding()
+		return subject{o.GetInstance(), f.GetSeq(), UnixNanos(f.GetDeadline()), f.GetKind() == rules.Unchecked}
 	}
-	withdrawn := map[deadline]*spexv1.RuleOccurrence{}
+	withdrawn := map[subject]*spexv1.RuleOccurrence{} // the latest withdrawal
 	for _, o := range list {
-		if o.GetFinding().GetWithdrawn() {
+		if o.GetFinding().GetWithdrawn() && UnixNanos(o.GetTime()) >= UnixNanos(withdrawn[of(o)].GetTime()) {
 			withdrawn[of(o)] = o
 		}
 	}

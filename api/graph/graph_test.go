@@ -104,6 +104,7 @@ func TestWay(t *testing.T) {
 	model, deviations := Way(&spexv1.GetHistoryResponse{Instance: &spexv1.Instance{Spec: "shop", SpecVersion: 2}, Steps: []*spexv1.Step{ // the newest first
 		{FromState: "paid", Action: "look", State: "paid", Conformance: "ok"},
 		{FromState: "paid", Action: "look", State: "paid", Conformance: "ok"},
+		{FromState: "cart", Action: "__missed__", State: "paid", Conformance: "ok", Kind: typesv1.StepKind_STEP_KIND_SET_ASIDE},
 		{FromState: "cart", Action: "steal", State: "paid", Conformance: "forbidden"},
 		{Action: "__initialisation__", State: "cart", Conformance: "ok"},
 	}})

@@ -149,6 +149,9 @@ func Way(history *spexv1.GetHistoryResponse) (*spexv1.GetModelResponse, []*spexv
 	type key struct{ from, action, to, conformance string }
 	counts := map[key]*uint64{}
 	for _, step := range slices.Backward(history.GetSteps()) {
+		if step.GetKind() == typesv1.StepKind_STEP_KIND_SET_ASIDE {
+			continue
+		}
 		k := key{step.GetFromState(), step.GetAction(), step.GetState(), step.GetConformance()}
 		if blamedForRows(step) {
 			k.conformance = conformance.OK

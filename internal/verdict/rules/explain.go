@@ -22,6 +22,9 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	}
 	name, within := strconv.Quote(f.Rule)+r.forKey(f.Key), spec.FormatDuration(f.Within.AsDuration())
 	switch gap := f.Withdrawn && f.Reason == noTotals; {
+	case f.Revised:
+		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the steps were judged again, in the order in which they happened."
+		return f
 	case gap && f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: its source had a gap, so nobody knows when it left that state.", id, strings.Join(f.Key, ""))
 	case gap:
@@ -56,6 +59,21 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation += fmt.Sprintf(" The step had waited in vain for %s: if that only comes late, nothing may be wrong.", strings.Join(f.MissingCauses, ", "))
 	}
 	return f
+}
+
+// revisedSubject names a finding that does not hold in the true order. rule is the quoted name of its rule, with the key.
+func revisedSubject(f *typesv1.Finding, id, rule string) string {
+	switch f.Kind {
+	case Timeout:
+		return fmt.Sprintf("The timeout of %q in state %q", id, strings.Join(f.Key, ""))
+	case Overdue:
+		return fmt.Sprintf("The report that %q is overdue by rule %s after step %d %q", id, rule, f.Seq, f.Action)
+	case Unchecked:
+		return fmt.Sprintf("The report that rule %s was not checked for step %d %q of %q", rule, f.Seq, f.Action, id)
+	case Broken:
+		return fmt.Sprintf("The report that step %d %q of %q breaks rule %s", f.Seq, f.Action, id, rule)
+	}
+	return fmt.Sprintf("The deviation of step %d %q of %q", f.Seq, f.Action, id)
 }
 
 func (r *rule) forKey(key []string) string {
