@@ -69,6 +69,8 @@ type Instance struct {
 	BrokenRules, OverdueRules, UncheckedRules []string
 	// Overdue is set while a step has not come whose deadline has passed, by a rule or by a timeout.
 	Overdue bool
+	// OrderUnknown is set if the instance deviates only by event times that are too close to trust.
+	OrderUnknown bool
 }
 
 // variable is a name that expressions can use.
@@ -101,6 +103,7 @@ var variables = []variable{
 	{"broken_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.BrokenRules) }},
 	{"overdue_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.OverdueRules) }},
 	{"unchecked_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.UncheckedRules) }},
+	{"order_unknown", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OrderUnknown) }},
 	{"lost", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Lost) }},
 	{"off_model", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OffModel) }},
 	{"awaiting", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Awaiting) }},
@@ -111,6 +114,7 @@ var variables = []variable{
 // levels has the feature level from which all nodes know a name. The other names are older.
 var levels = map[string]uint32{
 	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
+	"order_unknown": feature.Order,
 }
 
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }

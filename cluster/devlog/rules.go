@@ -17,7 +17,7 @@ var findingLines = map[typesv1.ReportKind]struct {
 	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN:    {slog.LevelWarn, "broken", "a step broke a rule: `spex instance get` shows the values"},
 	typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE:   {slog.LevelWarn, "overdue", "a step that a rule expects did not come in time"},
 	typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED: {slog.LevelInfo, "unchecked", "a rule could not be checked"},
-	typesv1.ReportKind_REPORT_KIND_WITHDRAWN:      {slog.LevelInfo, "withdrawn", "an overdue step arrived, and had happened in time"},
+	typesv1.ReportKind_REPORT_KIND_WITHDRAWN:      {slog.LevelInfo, "withdrawn", "a late step has shown that an earlier result of a rule was wrong"},
 }
 
 // takeFindingLocked logs the first finding of a kind for a rule, and counts the others. The line has no explanation: that

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/bench"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -107,11 +108,20 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 
 // The server takes the late steps of bench for late, and finds the finished orders correct.
 func TestBenchSendsLateSteps(t *testing.T) {
-	s := presentSession(t)
-	s.says("bench --keep --workload orders --concurrency 1 --batch 3 --duration 20s --event-times --late 4", 0, "one step in 4 is late", "errors 0")
-	s.says("instance list --state delivered --limit 1 -o json", 0, `"conformance": "ok"`)
+	s := session{t, newShell(startServer(t))}
+	s.says("bench --keep --workload orders --concurrency 1 --batch 3 --duration 60s --event-times --late 4", 0, "one step in 4 is late", "errors 0")
 	s.says(`instance list --where 'seq == 8 && (conformance != "ok" || !has_event_time)'`, 0, "No instances")
-	s.says("watch --from oldest --kind withdrawn --limit 1", 0, "takes back")
+	var orders []instance.InstanceJSON
+	if err := json.Unmarshal([]byte(s.sh.mustRun(t, cli.ExitOK, "instance", "list", "--state", "delivered", "-o", "json")), &orders); err != nil || len(orders) == 0 {
+		t.Fatalf("no order has ended: %v", err)
+	}
+	var histories string
+	for _, order := range orders {
+		histories += s.sh.mustRun(t, cli.ExitOK, "instance", "get", order.ID)
+	}
+	if !strings.Contains(histories, "arrived late") {
+		t.Errorf("no step is late:\n%s", histories)
+	}
 }
 
 func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {

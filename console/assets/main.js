@@ -7,6 +7,7 @@ import { Live } from './live.js';
 import { linkTo, stateOf, titleOf, unsettled } from './deviations.js';
 import { showNamespaces } from './namespaces.js';
 import { instanceLink, link, sentence } from './parts.js';
+import { ruleMark } from './rules.js';
 import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
@@ -138,6 +139,7 @@ function again(mine) {
 
 const live = new Live(list => {
   if (list.some(r => r.kind !== 'REPORT_KIND_INITIALISED')) asking ||= setTimeout(notice, Math.max(0, askedAt + 5000 - Date.now()));
+  noticeWithdrawal(list);
   dirty = true;
 }, state => {
   if (state === 'waiting') dirty = urgent = true; // perhaps the server is lost: ask it
@@ -154,7 +156,7 @@ setInterval(() => {
 setInterval(() => { if (!document.hidden && live.wanted && Date.now() - loadedAt > pause) dirty = true; }, 1000);
 
 const noticed = new Set(), opened = Date.now();
-let closing = 0, asking = 0, askedAt = 0;
+let closing = 0, asking = 0, askedAt = 0, announced = '';
 
 // notice points to a deviation that is new or back, unless the page shows it. A flood of reports must not become one of requests.
 async function notice() {
@@ -169,12 +171,28 @@ async function notice() {
   for (const d of fresh) noticed.add(keyOf(d));
   const news = fresh.find(d => d.id !== data?.d?.id);
   if (!news || namespace !== settings.namespace) return;
+  announced = news.id;
+  announce(linkTo(news), stateOf(news), ' ', name(news.spec), ': ', titleOf(news));
+}
+
+// noticeWithdrawal tells of a withdrawal that changes what the page or the notice shows. It does so once for each deviation.
+function noticeWithdrawal(reports) {
+  const shown = new Set([announced, data?.d?.id, ...(data?.list || []).map(d => d.id)].filter(Boolean));
+  const keyOf = r => `withdrawn ${r.namespace} ${r.deviation_id}`;
+  const r = reports.find(r => r.kind === 'REPORT_KIND_WITHDRAWN' && !noticed.has(keyOf(r)) && (shown.has(r.deviation_id) || r.instance === data?.instance?.id));
+  if (!r) return;
+  noticed.add(keyOf(r));
+  announce(instanceLink(r.instance, r.seq), ruleMark('withdrawn'), ' ', name(r.explanation));
+}
+
+// announce shows a notice with a link for a while.
+function announce(href, ...text) {
   const box = byId('notice'), close = () => { box.hidden = true; };
   box.hidden = false;
   clearTimeout(closing);
   closing = setTimeout(close, 30000);
-  box.replaceChildren(stateOf(news), ' ', name(news.spec), ': ', titleOf(news), ' ',
-    h('a', { href: linkTo(news), onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
+  box.replaceChildren(...text, ' ',
+    h('a', { href, onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
 }
 
 const dialog = byId('dialog');

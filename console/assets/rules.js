@@ -14,10 +14,12 @@ export const wordOf = f => f.withdrawn ? 'withdrawn' : f.kind.replace(/^REPORT_K
 const looks = {
   broken: ['violates', 'A step did not fulfil the rule'], overdue: ['violates', 'An expected step did not come in time'],
   unchecked: ['unknown', 'The rule could not be checked. That is neither a pass nor a deviation'],
-  timeout: ['violates', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'The step had happened in time, or in a gap of its source'],
+  timeout: ['violates', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'A late step, or a gap in its source, has shown that this does not count'],
 };
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
+
+export const orderUnknown = () => mark('unknown', 'order unknown', 'The order of its steps decides whether it deviates, and the clocks cannot tell');
 
 // violates reports whether an instance has a violation of any kind.
 export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length);
@@ -26,6 +28,7 @@ export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.ti
 export const findingsOf = i => [
   styleOf(i) && h('small', null, mark(styleOf(i))), i.lost && h('small.violates', null, count(i.lost, 'lost step')),
   ...['broken', 'overdue', 'unchecked'].map(word => i[`${word}_rules`].length && h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', ')))),
+  i.order_unknown && h('small', null, orderUnknown()),
   i.timed_out && h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out'),
 ].filter(Boolean);
 

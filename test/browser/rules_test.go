@@ -54,4 +54,27 @@ func TestRules(t *testing.T) {
 	do("fixed", chromedp.Click(`//button[.="Mark as fixed"]`), chromedp.WaitVisible("[data-state=fixed]"))
 	shows("#/specifications/order", "No open deviations")
 	do("the graph is calm again", chromedp.WaitVisible(".canvas path.taken[marker-end]"), chromedp.WaitNotPresent(".canvas text.broken"))
+
+	// A late step takes its place, also on the page that is open.
+	n.send(t, "namespaces/default/specifications", []byte(`{"name": "parcel", "model": "specification",
+		"transitions": [{"from": "cart", "action": "pay", "to": "paid"}, {"from": "paid", "action": "ship", "to": "sent"}]}`))
+	report := func(id, action string, ago time.Duration) {
+		n.send(t, "namespaces/default/instances/"+id+"/transitions", map[string]any{"action": action, "event_time": now.Add(-ago)})
+	}
+	for _, id := range []string{"p-1", "p-2"} {
+		n.send(t, "namespaces/default/instances", map[string]any{"spec": "parcel", "id": id, "event_time": now.Add(-time.Minute)})
+	}
+	report("p-1", "ship", 10*time.Second)
+	do("too early", chromedp.Navigate("about:blank"), chromedp.Navigate(n.console+"#/instances/p-1"), chromedp.WaitVisible("ol.run li.violates"),
+		chromedp.WaitVisible(`//*[@id="live"][contains(., "live")]`))
+	report("p-1", "pay", 20*time.Second)
+	do("the true order", chromedp.WaitVisible(`//*[@id="notice"][contains(., "is withdrawn")]`), chromedp.WaitNotPresent("ol.run li.violates"),
+		chromedp.WaitVisible(`//ol/li[2][contains(., "pay") and contains(., "arrived late")]`),
+		chromedp.WaitVisible(`//ol/li[3][contains(., "ship") and contains(., "At first it was forbidden")]`))
+	shows("#/instances/p-1", "Each step of its history is ok")
+	report("p-2", "pay", 10*time.Second)
+	report("p-2", "ship", 10*time.Second+100*time.Millisecond)
+	shows("#/instances/p-2", "order unknown: it is not checked")
+	do("it does not look fine", chromedp.WaitVisible(".headline.unknown"))
+	shows("#/instances?where=order_unknown", "p-2", "order unknown")
 }

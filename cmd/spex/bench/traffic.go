@@ -62,8 +62,8 @@ func (l *loop) instances() []string { return l.ids }
 // orders keeps a number of orders under way. The next step is that of a random order with no step in flight, so there must be no
 // more steps in flight than orders. A new order replaces one that has ended, or whose step has failed.
 type orders struct {
-	// timed gives each step an event time. If lateEvery is above 0, one step in that many is late.
-	timed     bool
+	// clock, unless it is nil, gives each step an event time. If lateEvery is above 0, one step in that many is late.
+	clock     func() time.Time
 	lateEvery int
 
 	mu sync.Mutex // guards the fields below
@@ -87,8 +87,8 @@ func (o *orders) next() step {
 
 // stamp gives a step the present as its event time, unless it has happened earlier.
 func (o *orders) stamp(s step) step {
-	if o.timed && !s.late {
-		s.at = time.Now()
+	if o.clock != nil && !s.late {
+		s.at = o.clock()
 	}
 	return s
 }

@@ -3,6 +3,7 @@ package bench
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 // One step in N is sent after one with a later event time, and each order still takes each of its steps once.
@@ -10,7 +11,7 @@ func TestLateSteps(t *testing.T) {
 	const total = 3000
 	for _, every := range []int{0, minLate, 10} {
 		o := newOrders(5)
-		o.timed, o.lateEvery = true, every
+		o.clock, o.lateEvery = time.Now, every
 		sent, late := map[string][]step{}, 0
 		for range total {
 			s := o.next()

@@ -69,7 +69,7 @@ function aboutRule({ r, versions, all, overdue }, violated = null) {
       deadline ? 'After ' : 'At each ', names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
       deadline ? [', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : [', it requires ', expression(rule.require)],
       rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.'),
-    facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], deadline && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
+    facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], (deadline || Number(c.withdrawn) > 0) && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
     violated,
     Number(c.unchecked) ? [h('h2', null, 'Not checked', h('small', null, 'the newest first')), unchecked.length ? instances(unchecked) : null,
       h('p', null, h('a', { href: link(['instances'], { spec: r.spec, where: selecting(r.spec_version, rule.name, 'unchecked') }) }, 'List the instances that were not checked'))] : null,

@@ -46,6 +46,7 @@ var limits = map[string]any{
 	"fsm.MaxSourceMarks":            fsm.MaxSourceMarks,
 	"spec.MaxSourceBytes":           spec.MaxSourceBytes,
 	"fsm.MaxHeldOfOne":              fsm.MaxHeldOfOne,
+	"fsm.MaxReplayed":               fsm.MaxReplayed,
 	"fsm.MaxHeld":                   fsm.MaxHeld,
 	"fsm.MaxHeldBytes":              fsm.MaxHeldBytes,
 	"spec.MaxClockTolerance":        spec.MaxClockTolerance,

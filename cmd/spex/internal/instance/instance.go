@@ -213,6 +213,12 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 	} else if r.Judgement != nil && r.Judgement.Reason == model.ReasonMultipleInitial {
 		l.Add("  note", "for instances that are already under way, use spex instance adopt")
 	}
+	if r.Late {
+		l.Add("  note", "it arrived late, and was judged at its place before later steps")
+	}
+	if len(r.WithdrawnSeqs) > 0 {
+		l.Add("  note", "it withdraws what was reported about "+showSeqs(r.WithdrawnSeqs))
+	}
 	if r.Duplicate {
 		l.Add("  note", "already recorded: this is the first answer again")
 	}

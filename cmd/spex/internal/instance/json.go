@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -44,6 +45,10 @@ type stepResultJSON struct {
 	BrokenRules    []string               `json:"broken_rules"`    // the rules that the step broke
 	UncheckedRules []string               `json:"unchecked_rules"` // those that could not be checked
 	Findings       []view.RuleFindingJSON `json:"findings"`        // the details of both
+
+	Late          bool     `json:"late"`           // it arrived after a step that happened later; `state` is then the one at its place
+	Revisable     bool     `json:"revisable"`      // it is forbidden, and a late step may still withdraw that
+	WithdrawnSeqs []uint64 `json:"withdrawn_seqs"` // the steps of which it has withdrawn a deviation
 }
 
 // heldStepJSON is a step that is stored and waits for the steps that it follows from.
@@ -93,6 +98,8 @@ type InstanceJSON struct {
 	OverdueRules   []string          `json:"overdue_rules"`   // those whose deadline it missed
 	UncheckedRules []string          `json:"unchecked_rules"` // those that could not be checked
 	Expected       []expectationJSON `json:"expected"`        // the deadlines of rules whose step has not come, up to 16, the earliest first
+
+	OrderUnknown bool `json:"order_unknown"` // it is unchecked: it deviates by event times that are too close to trust, and not by arrival
 }
 
 // stepJSON is one entry of a history.
@@ -114,6 +121,11 @@ type stepJSON struct {
 
 	Data     map[string]string      `json:"data"`     // the data of the step
 	Findings []view.RuleFindingJSON `json:"findings"` // what rules found at the step, and the deadlines that it opened and that passed
+
+	Place     uint64        `json:"place"`      // its number in the order in which the steps happened; `seq` counts their arrivals
+	Late      bool          `json:"late"`       // it arrived after a step that happened later
+	ToldTwice bool          `json:"told_twice"` // a program and a source have both told of it
+	Revision  *revisionJSON `json:"revision"`   // null unless a late step has changed its result
 }
 
 // readJSON states how fresh an answer is.
@@ -130,7 +142,7 @@ type readJSON struct {
 type InstanceHistoryJSON struct {
 	InstanceJSON
 	FirstKeptSeq uint64         `json:"first_kept_seq"` // the oldest step that is kept
-	History      []stepJSON     `json:"history"`        // the kept steps, oldest first; with `--history N` the last N, newest first
+	History      []stepJSON     `json:"history"`        // the kept steps by `place`, oldest first; with `--history N` the N that arrived last, newest first
 	HeldSteps    []heldStepJSON `json:"held_steps"`     // in the order of their arrival; empty with `--page`
 	LostSteps    []lostStepJSON `json:"lost_steps"`     // held steps that could not be applied, oldest first; empty with `--page`
 	Positions    []positionJSON `json:"positions"`      // the last position of each source
@@ -184,7 +196,7 @@ func (s stepJSON) notes() []string {
 	if unexplained {
 		notes = append(notes, "timed out in "+s.State+": the next step did not come in time")
 	}
-	return notes
+	return append(notes, s.orderNotes()...)
 }
 
 // conformanceCell returns the conformance of the instance. That is about its steps, so the cell adds what is wrong besides them.
@@ -204,6 +216,8 @@ func (i InstanceJSON) conformanceCell() cli.Cell {
 	cell := view.ConformanceCell(i.Conformance)
 	if but != "" {
 		cell = cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
+	} else if i.OrderUnknown && i.Conformance != client.ConformanceForbidden {
+		cell = cli.Cell{Text: cell.Text + ", but unchecked", Style: cli.Warn}
 	}
 	return cell
 }
@@ -260,6 +274,10 @@ func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 		BrokenRules:    view.ListJSON(r.GetBrokenRules()),
 		UncheckedRules: view.ListJSON(r.GetUncheckedRules()),
 		Findings:       cli.MapSlice(r.GetFindings(), view.RuleFindingToJSON),
+
+		Late:          r.GetLate(),
+		Revisable:     r.GetRevisable(),
+		WithdrawnSeqs: append([]uint64{}, r.GetWithdrawnSeqs()...),
 	}
 	if r.GetHeld() != nil {
 		held := heldStepToJSON(r.GetHeld())
@@ -296,6 +314,7 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		Overdue:      protocol.Overdue(i),
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),
+		OrderUnknown: i.GetOrderUnknown(),
 
 		BrokenRules:    view.ListJSON(i.GetBrokenRules()),
 		OverdueRules:   view.ListJSON(i.GetOverdueRules()),
@@ -321,6 +340,10 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		OutcomeJSON:  view.OutcomeToJSON(s),
 		Data:         view.DataJSON(s.GetData()),
 		Findings:     cli.MapSlice(s.GetFindings(), view.RuleFindingToJSON),
+		Place:        cmp.Or(s.GetPlace(), s.GetSeq()), // an older server has no places
+		Late:         s.GetLate(),
+		ToldTwice:    s.GetToldTwice(),
+		Revision:     revisionToJSON(s.GetRevision()),
 	}
 }
 

@@ -165,6 +165,8 @@ func (r stepResultJSON) showStep() string {
 	switch {
 	case r.Kind == "adopted":
 		return "adopted in " + r.State
+	case r.Kind == kindSetAside:
+		return "set aside: a late step has shown that it did not happen"
 	case r.Kind == "reported":
 		return view.ShowTransition(r.FromState, r.Action, r.State)
 	case r.Kind == "inferred" && r.Action != spec.Unknown:
@@ -178,6 +180,7 @@ var noStepMeanings = map[string]string{
 	"unchanged":    "unchanged: no step was recorded",
 	"already_read": "already read: the position is not after the last one of its source",
 	"skipped":      "skipped: there is no such instance, and none was adopted",
+	"out_of_order": "not checked: the step came too late to take its place, and was dropped",
 }
 
 // drawNoStep writes the response to a request that stored no step.

@@ -28,8 +28,11 @@ what rules found, and the timeouts between them. Held and lost steps follow. The
 conformance of the instance is the worst one of its steps. If it is overdue, was late,
 broke a rule or lost a step, that follows: "ok, but overdue".
 
-With --history N the command shows only the last N steps, newest first, and how to
-read the steps before them.
+The steps are in the order in which they happened. SEQ counts their arrivals. A note
+marks a step that arrived late, and one whose result a late step has revised.
+
+With --history N the command shows only the N steps that arrived last, newest first,
+and how to read the steps before them.
 
 The response reflects every write that was acknowledged before. With --stale any
 replica responds from its own state, even if its shard has no leader.`,
@@ -96,6 +99,7 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 	if len(out.History) > 0 {
 		out.FirstKeptSeq = out.History[0].Seq
 	}
+	sortByPlace(out.History)
 	return out, nil
 }
 
@@ -124,6 +128,8 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 	for _, step := range got.GetSteps() {
 		out.History = append(out.History, stepToJSON(step))
 	}
+	sortByPlace(out.History)
+	slices.Reverse(out.History)
 	return out, nil
 }
 
@@ -136,6 +142,9 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
 	l.Add("conformance", i.conformanceCell())
+	if i.OrderUnknown {
+		l.Add("order", cli.Cell{Text: orderUnknownMeaning, Style: cli.Warn})
+	}
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
 	for _, e := range i.Expected {
 		l.Add("expects", e.cell())
@@ -179,10 +188,14 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 
 	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range i.History {
+		if s.Kind == kindSetAside {
+			continue
+		}
 		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, view.ConformanceCell(s.Conformance))
 		view.AddNotes(t, s.notes()...)
 	}
 	t.Write(w, p)
+	drawSetAside(w, i.History)
 	drawHeldSteps(w, p, i.HeldSteps)
 	drawLostSteps(w, p, i.LostSteps)
 	if i.NextPage != "" {
@@ -211,6 +224,9 @@ func instanceNote(i InstanceJSON) cli.Cell {
 	}
 	if i.Lost > 0 {
 		notes = append(notes, cli.Plural(i.Lost, "step")+" lost")
+	}
+	if i.OrderUnknown {
+		notes = append(notes, "order unknown")
 	}
 	if i.TimedOut {
 		notes = append(notes, "timed out")

@@ -18,7 +18,7 @@ type ruleCountsJSON struct {
 	Passed    uint64 `json:"passed"`    // steps that fulfilled it, or met its deadline
 	Broken    uint64 `json:"broken"`    // steps that broke it
 	Overdue   uint64 `json:"overdue"`   // deadlines that passed
-	Withdrawn uint64 `json:"withdrawn"` // those of them that a late step had met
+	Withdrawn uint64 `json:"withdrawn"` // those of `broken` and `overdue` that a late step has withdrawn
 	Unchecked uint64 `json:"unchecked"` // steps at which it could not be checked
 }
 

@@ -12,17 +12,18 @@ import (
 
 // RuleFindingJSON is what a rule, or the timeout of a state, found at a step.
 type RuleFindingJSON struct {
-	Kind         string   `json:"kind"` // `rule_broken`, `rule_overdue`, `rule_unchecked` or `timeout`
+	Kind         string   `json:"kind"` // `rule_broken`, `rule_overdue`, `rule_unchecked` or `timeout`; `deviation` if a forbidden step is withdrawn
 	Rule         string   `json:"rule"` // the name of the rule; empty for a timeout
 	Seq          uint64   `json:"seq"`  // the step that was checked, or that opened the deadline
 	Action       string   `json:"action"`
 	Key          []string `json:"key"`       // the values of the fields of `per`; for a timeout, the state
 	Values       []string `json:"values"`    // for `rule_broken`, the operands from left to right, without constants
 	Deadline     JSONTime `json:"deadline"`  // the deadline that passed
-	Withdrawn    bool     `json:"withdrawn"` // a late step has shown that it was in time
+	Withdrawn    bool     `json:"withdrawn"` // a late step has shown that it was in time, or no fault
 	Reason       *string  `json:"reason"`    // for `rule_unchecked`: `missing`, `malformed`, `overflow`, `no_step`, `no_totals`, `limit` and others
 	Explanation  string   `json:"explanation"`
 	ExistingRows bool     `json:"existing_rows,omitempty"` // only if it is about rows that are in no history; `seq` is then the step before they were read
+	Revised      bool     `json:"revised,omitempty"`       // only if it is withdrawn because the steps were judged again in another order
 }
 
 // RuleFindingToJSON converts a finding.
@@ -30,6 +31,7 @@ func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
 	out := RuleFindingJSON{
 		Kind: KindName(f.GetKind()), Rule: f.GetRule(), Seq: f.GetSeq(), Action: f.GetAction(), Key: ListJSON(f.GetKey()), Values: ListJSON(f.GetValues()),
 		Deadline: TimeJSON(f.GetDeadline()), Withdrawn: f.GetWithdrawn(), Explanation: f.GetExplanation(), ExistingRows: f.GetExistingRows(),
+		Revised: f.GetRevised(),
 	}
 	if f.GetKind() == client.ReportRuleUnchecked {
 		out.Reason = new(EnumName(f.GetReason().String(), "UNCHECKED_REASON_"))
@@ -74,6 +76,10 @@ func (f RuleFindingJSON) Describe() (string, cli.Style) {
 		f.Action = "existing rows for " + f.Action
 	}
 	switch {
+	case f.Revised && f.Rule == "":
+		return "takes back the timeout in " + strings.Join(f.Key, ""), cli.Good
+	case f.Revised:
+		return "takes back " + strings.TrimPrefix(f.Kind, "rule_") + " " + f.Rule + " at " + f.Action, cli.Good
 	case f.Withdrawn && f.Rule == "":
 		return "left " + strings.Join(f.Key, "") + " in time", cli.Good
 	case f.Withdrawn:

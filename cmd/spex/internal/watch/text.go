@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/text/termtext"
@@ -36,10 +37,14 @@ func newShown() *shown { return &shown{models: modelChanges{}, steps: map[stepOf
 // not. Older servers report a forbidden step as a run violation and as a deviation, without
 // also_deviation.
 func (s *shown) seen(e WatchJSON) bool {
-	if e.Judgement == nil && e.RunViolation == nil {
+	if e.Judgement == nil && e.RunViolation == nil && !e.withdrawsStep() {
 		return s.models.seen(e)
 	}
 	step := stepOf{e.Shard, e.Namespace, e.Instance, e.Incarnation, e.Seq}
+	if e.withdrawsStep() {
+		delete(s.steps, step) // the step may be forbidden again
+		return false
+	}
 	if s.steps[step] {
 		return true
 	}
@@ -52,6 +57,11 @@ func (s *shown) seen(e WatchJSON) bool {
 	}
 	s.steps[step] = true
 	return false
+}
+
+// withdrawsStep reports whether an event takes back the deviation of a step, and not that of a rule or a timeout.
+func (e WatchJSON) withdrawsStep() bool {
+	return e.Finding != nil && e.Finding.Kind == view.KindName(client.ReportDeviation) && e.Transition != nil
 }
 
 // modelChanges holds the newest revision of each model that was shown.
@@ -75,12 +85,14 @@ func (c modelChanges) seen(e WatchJSON) bool {
 
 // drawEvent writes a report as text: one line, and the explanation below it.
 func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
-	if e.Finding != nil && !e.Finding.Deadline.Time().IsZero() {
-		e.EventTime = view.JSONTime{} // it is that of the step that opened the deadline
+	if e.Finding != nil && (e.Finding.Withdrawn || !e.Finding.Deadline.Time().IsZero()) {
+		e.EventTime = view.JSONTime{} // it is that of an earlier step
 	}
 	what := e.State
 	style := cli.Faint
 	switch {
+	case e.withdrawsStep():
+		what, style = "takes back "+e.Transition.Show(), cli.Good
 	case e.Finding != nil && e.Kind != "timeout":
 		what, style = e.Finding.Describe()
 	case e.Conformance != "":

@@ -21,7 +21,8 @@ import (
 const watchLong = `Stream the reports of all shards while things happen: forbidden steps, broken rules, missed
 deadlines, timeouts, lost steps, and instances that begin or are removed. A step is shown
 with its event time, its conformance, the explanation and its data. A report "withdrawn"
-takes back a timeout or an overdue rule: the step arrived late, but happened in time.
+takes back an earlier one, since a late step has shown that it was wrong. If you choose
+reports with --kind, add withdrawn to hear of that.
 
 Every report arrives at least once, in order for each shard. When a server goes away,
 the watch continues at the same place with another address of --addr. With -o json
@@ -212,6 +213,7 @@ type WatchJSON struct {
 	Data    map[string]string     `json:"data"`    // the data of the step
 
 	DeviationID string `json:"deviation_id"` // the id in `spex deviations` that the report counts for, or withdraws from; else empty
+	Revisable   bool   `json:"revisable"`    // a late step may still withdraw the report
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
@@ -231,7 +233,7 @@ func reportToEvent(r client.Report) WatchJSON {
 		Deadline: view.TimeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: view.RunViolationToJSON(r.GetRunViolation()),
 		Joint: view.JointToJSON(r.GetJoint()), Cursor: r.Cursor,
 		OutcomeJSON: view.OutcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: view.TimeJSON(r.GetEventTime()),
-		Data: view.DataJSON(r.GetData()), DeviationID: r.GetDeviationId(),
+		Data: view.DataJSON(r.GetData()), DeviationID: r.GetDeviationId(), Revisable: r.GetRevisable(),
 	}
 	if f := r.GetFinding(); f != nil {
 		out.Finding = new(view.RuleFindingToJSON(f))

@@ -1,0 +1,77 @@
+package instance
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file has what a history shows of steps that arrived in another order than they happened.
+
+const (
+	// kindSetAside is the kind of a step that Spex had derived, and that did not happen.
+	kindSetAside = "set_aside"
+
+	orderUnknownMeaning = "unknown: the steps are correct as they arrived, but not by their event times, which are too close to trust (clock_tolerance)"
+)
+
+// revisionJSON says what a step was before a late step changed its result.
+type revisionJSON struct {
+	Time        view.JSONTime       `json:"time"`        // when the result last changed
+	Conformance string              `json:"conformance"` // the conformance that the step had at first
+	Transition  view.TransitionJSON `json:"transition"`  // the transition that it had at first
+}
+
+func revisionToJSON(r *typesv1.Revision) *revisionJSON {
+	if r == nil {
+		return nil
+	}
+	return &revisionJSON{Time: view.TimeJSON(r.GetTime()), Conformance: r.GetConformance(), Transition: view.TransitionToJSON(r.GetTransition())}
+}
+
+// sortByPlace puts steps into the order in which they happened.
+func sortByPlace(steps []stepJSON) {
+	slices.SortFunc(steps, func(a, b stepJSON) int { return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Seq, b.Seq)) })
+}
+
+// orderNotes says how a step came to its place.
+func (s stepJSON) orderNotes() (notes []string) {
+	if s.Late {
+		notes = append(notes, "arrived late, at "+cli.ShowSecond(s.Time.Time()))
+	}
+	if s.ToldTwice {
+		notes = append(notes, "told by a program and by a source")
+	}
+	if r := s.Revision; r != nil {
+		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: was %s as %s", cli.ShowSecond(r.Time.Time()), r.Conformance, r.Transition.Show()))
+	}
+	return notes
+}
+
+// drawSetAside names the steps that the table of a history leaves out.
+func drawSetAside(w io.Writer, history []stepJSON) {
+	var seqs []uint64
+	for _, s := range history {
+		if s.Kind == kindSetAside {
+			seqs = append(seqs, s.Seq)
+		}
+	}
+	if len(seqs) > 0 {
+		cli.Printf(w, "Left out: %s, which Spex had inferred before a late step arrived.\n", showSeqs(seqs))
+	}
+}
+
+// showSeqs names steps by their numbers.
+func showSeqs(seqs []uint64) string {
+	numbers := cli.MapSlice(slices.Sorted(slices.Values(seqs)), func(seq uint64) string { return fmt.Sprint(seq) })
+	if len(numbers) == 1 {
+		return "step " + numbers[0]
+	}
+	return "steps " + strings.Join(numbers, ", ")
+}

@@ -1,0 +1,23 @@
+package instance
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func TestHistoryLeavesOutWhatIsSetAside(t *testing.T) {
+	history := cli.MapSlice([]*spexv1.Step{
+		{Seq: 2, Action: "__missed__", Kind: typesv1.StepKind_STEP_KIND_SET_ASIDE},
+		{Seq: 3, Action: "ship", ToldTwice: true},
+	}, stepToJSON)
+	var out strings.Builder
+	drawInstance(&out, cli.Painter{}, InstanceHistoryJSON{History: history}, 0)
+	text := out.String()
+	if strings.Contains(text, "missed") || !strings.Contains(text, "Left out: step 2,") || !strings.Contains(text, "by a program and by a source") {
+		t.Error(text)
+	}
+}
