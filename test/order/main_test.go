@@ -1,0 +1,22 @@
+// Package order tests that Spex judges steps in the order in which they happened, however they arrive.
+//
+// A seed makes specifications, the stories of instances, and the messages in which reporters tell these stories. A play delivers the
+// messages to a system, and disturbs the system meanwhile. The oracle is `spex log check` on the sorted log. It knows nothing of how a
+// late step takes its place: change it only after the manual.
+package order
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/spexio/spex/internal/testkit/long"
+)
+
+func TestMain(m *testing.M) {
+	long.DiskInMemory()
+	goleak.VerifyTestMain(m,
+		// A library below the stores starts this goroutine in its init, once per process.
+		goleak.IgnoreTopFunction("github.com/golang/glog.(*fileSink).flushDaemon"),
+	)
+}

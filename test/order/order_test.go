@@ -1,0 +1,89 @@
+package order
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spexio/spex/internal/testkit/long"
+)
+
+var seedCount = flag.Int("order.seeds", 0, "how many seeds each test plays, if not the usual number")
+
+func seeds(usual int) int {
+	if *seedCount > 0 {
+		return *seedCount
+	}
+	return usual
+}
+
+// mustMeet has the cases without which the seeds of a kind of evidence prove too little.
+var mustMeet = map[evidence][]string{
+	byTimes:    {cleared, exposed, revised, leftUnknown, longAndLate},
+	byCauses:   {cleared, revised, longAndLate},
+	byVersions: {cleared, revised, longAndLate},
+	byCommits:  {revised, toldTwice, oneMoment},
+}
+
+// However the steps of an instance arrive, bare state machines find what log check finds in the sorted log.
+func TestArrivalsChangeNoVerdict(t *testing.T) {
+	usual := map[evidence]int{byTimes: long.Pick(200, 1000), byCauses: long.Pick(40, 200), byVersions: long.Pick(40, 200), byCommits: long.Pick(100, 500)}
+	for _, e := range allEvidence {
+		t.Run(string(e), func(t *testing.T) {
+			seen, played := coverage{}, 0
+			for seed := range seeds(usual[e]) {
+				t.Run(fmt.Sprint(seed), func(t *testing.T) {
+					played++
+					playOnMachines(t, seed, e, seen)
+				})
+			}
+			t.Log(seen)
+			for _, c := range mustMeet[e] {
+				if played >= usual[e] && seen[fmt.Sprint(e, ": ", c)] == 0 {
+					t.Errorf("no seed has met the case %q", c)
+				}
+			}
+		})
+	}
+}
+
+func playOnMachines(t *testing.T, seed int, e evidence, seen coverage) {
+	d := newDice(seed)
+	p := newPlay(t, d, newMachines(t, d), seen)
+	var lengths []int
+	for range d.between(1, 3) {
+		lengths = append(lengths, d.between(4, 16))
+	}
+	if seed%10 == 9 {
+		lengths[0] = d.between(longStory+1, 3*longStory)
+	}
+	p.cast(e, e == byTimes && d.oneIn(3), lengths...)
+	var disturbances []string
+	for range d.IntN(5) {
+		disturbances = append(disturbances, pick(d, allDisturbances...))
+	}
+	p.run(disturbances)
+}
+
+// The same holds for a cluster, with every kind of evidence and of disturbance in one play.
+func TestArrivalsChangeNoVerdictInACluster(t *testing.T) {
+	for seed := range seeds(long.Pick(1, 3)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				// This cleanup runs last: abandoned calls end by timers.
+				t.Cleanup(func() { time.Sleep(time.Minute) })
+				seen := coverage{}
+				p := newPlay(t, newDice(seed), newCluster(t), seen)
+				p.cast(byTimes, false, 8, 12, 12, 16)
+				p.cast(byTimes, false, 8, 12, 12, 16)
+				p.cast(byCauses, false, 6, 6)
+				p.cast(byVersions, false, 6, 6)
+				p.cast(byCommits, false, 8, 12, 12)
+				p.run(allDisturbances)
+				t.Log(seen)
+			})
+		})
+	}
+}
