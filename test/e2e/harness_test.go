@@ -37,6 +37,9 @@ func TestMain(m *testing.M) {
 	if queue := os.Getenv(paymentProgram); queue != "" {
 		os.Exit(runPayment(queue))
 	}
+	if text := os.Getenv(replicaProgram); text != "" {
+		os.Exit(runReplica(text))
+	}
 	// The free space and memory of this machine must not affect the tests. The tests of full disks and of
 	// little memory set the limits by flags.
 	for _, limit := range []string{"SPEX_SPACE_LOW", "SPEX_SPACE_STOP", "SPEX_MEMORY_LOW"} {

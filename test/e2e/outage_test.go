@@ -129,18 +129,21 @@ type program struct {
 	out *bufio.Reader
 }
 
-func startProgram(t *testing.T, w watched) *program {
+func startProgram(t *testing.T, w watched) *program { return startSelf(t, watchedProgram, w) }
+
+// startSelf starts the test binary as the program that an environment variable selects, with settings as its value.
+func startSelf(t *testing.T, variable string, settings any) *program {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := json.Marshal(w)
+	text, err := json.Marshal(settings)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &program{t: t, cmd: exec.Command(self)}
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), watchedProgram+"="+string(text)), os.Stderr
+	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), variable+"="+string(text)), os.Stderr
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}

@@ -30,16 +30,22 @@ type database struct {
 }
 
 func startDatabase(t *testing.T) *database {
-	server, err := pgtest.New()
+	return databaseBeside(t, startPostgres(t), startServers(t, 1))
+}
+
+func startPostgres(t *testing.T, settings ...string) *pgtest.Server {
+	server, err := pgtest.New(settings...)
 	if errors.Is(err, pgtest.ErrNotInstalled) {
 		t.Skip("NOT TESTED:", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Close)
-	d := &database{T: t, Server: server, spex: startServers(t, 1), patience: 90 * time.Second}
-	d.home = d.spex.dir
-	return d
+	return server
+}
+
+func databaseBeside(t *testing.T, server *pgtest.Server, spex *servers) *database {
+	return &database{T: t, Server: server, spex: spex, home: spex.dir, patience: 90 * time.Second}
 }
 
 func (d *database) sql(format string, args ...any) [][]string {
