@@ -161,7 +161,7 @@ func (g *design) compile(t testing.TB, more string) *typesv1.Specification {
 
 // version returns a later version, which judges all stories as the first does.
 func (g *design) version(t testing.TB, n int) *typesv1.Specification {
-	return g.compile(t, fmt.Sprintf("  - [s0, unused%d, closed]\n", n))
+	return g.compile(t, fmt.Sprintf("  - [s0, unused%d, abandoned]\n", n))
 }
 
 func (g *design) movesFrom(state string) []move {

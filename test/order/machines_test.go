@@ -167,11 +167,22 @@ func (m *machines) waitUntil(t time.Time) {
 		return
 	}
 	for _, g := range m.groups {
+		m.fireTimers(g)
+	}
+}
+
+// fireTimers reports all deadlines that have passed. One may change the order of the steps, and so bring up another.
+func (m *machines) fireTimers(g *group) {
+	for range 10 {
 		due, _ := g.leader.Due(m.clock, 100)
+		if len(due) == 0 {
+			return
+		}
 		for _, d := range due {
 			m.value(m.propose(g, d.Command())[0])
 		}
 	}
+	m.Fatal("the timers do not come to rest")
 }
 
 func (m *machines) apply(def *typesv1.Specification) {

@@ -23,7 +23,7 @@ func seeds(usual int) int {
 var mustMeet = map[evidence][]string{
 	byTimes:    {cleared, exposed, revised, leftUnknown, longAndLate},
 	byCauses:   {cleared, revised, longAndLate},
-	byVersions: {cleared, revised, longAndLate},
+	byVersions: {cleared, exposed, revised, longAndLate},
 	byCommits:  {revised, toldTwice, oneMoment},
 }
 

@@ -3,6 +3,7 @@ package order
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -52,15 +53,23 @@ type reporter struct {
 
 func (s *story) drawReporter(d dice) *reporter {
 	r := &reporter{jitter: pick(d, 10*time.Millisecond, 10*time.Millisecond, time.Second, 6*time.Second), queue: d.oneIn(2)}
+	outage := d.upTo(25 * time.Second)
+	if !s.hasTrueTimes() { // the steps are further apart
+		r.jitter, outage = 3*r.jitter, 2*outage
+	}
+	if s.overtaken != nil {
+		return &reporter{jitter: 10 * time.Millisecond}
+	}
 	if d.oneIn(2) {
 		r.away = pick(d, s.log...).happened
-		r.back = r.away.Add(d.upTo(25 * time.Second))
+		r.back = r.away.Add(outage)
 	}
 	return r
 }
 
-// mostPassed bounds by how many steps a step of a long story is late. Spex must place such a step.
-const mostPassed = 30
+// lullEvery is after how many steps the reporters of a long story have caught up. Spex judges again from a moment at which no step was
+// on its way, and at most 128 steps back.
+const lullEvery = 40
 
 // send adds a message, which the reporter sends at a time.
 func (s *story) send(d dice, r *reporter, e *event, sent time.Time, request *spexv1.TransitionRequest) {
@@ -68,8 +77,11 @@ func (s *story) send(d dice, r *reporter, e *event, sent time.Time, request *spe
 	if !sent.Before(r.away) && arrives.Before(r.back) {
 		arrives = r.back
 	}
-	if later := e.number + mostPassed; len(s.log) > longStory && later < len(s.log) && s.log[later].happened.Before(arrives) {
-		arrives = s.log[later].happened
+	if next := e.number + 1; e == s.overtaken && next < len(s.log) {
+		arrives = s.log[next].happened.Add(15 * time.Millisecond)
+	}
+	if lull := (e.number/lullEvery + 1) * lullEvery; lull < len(s.log) && s.log[lull].happened.Before(arrives) {
+		arrives = s.log[lull].happened
 	}
 	if r.queue && arrives.Before(r.last) {
 		arrives = r.last
@@ -201,12 +213,12 @@ func (s *story) tellCommits(d dice, programs []*reporter) {
 	}
 }
 
-// record returns what a mapping says about every change.
+// record returns what a mapping says about every change. Each story has sources of its own, whose names no erasure has to remove.
 func (s *story) record(e *event, mapping string) *spexv1.TransitionRequest {
 	return &spexv1.TransitionRequest{
 		Namespace: namespace, Id: s.id, Spec: s.name, Adopt: e.number > 0, Data: e.data, EventTime: timestamppb.New(e.happened),
 		RequestId: s.requestID(e.number) + "/" + mapping,
-		Position:  &typesv1.Position{Source: s.id + "/" + mapping, Major: uint64(e.number + 1), Global: true},
+		Position:  &typesv1.Position{Source: strings.ToUpper(s.id) + "/" + mapping, Major: uint64(e.number + 1), Global: true},
 		Reading:   &typesv1.Reading{First: true, Last: true, Mapping: uint32(len(mapping)), SourceTime: true, Database: 7},
 	}
 }

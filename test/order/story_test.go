@@ -34,6 +34,8 @@ type story struct {
 	messages []*message
 	// transactions is set if some steps are one moment.
 	transactions bool
+	// overtaken, if set, is the only late step. It happened too early, and arrives where it would fit.
+	overtaken *event
 }
 
 // longStory is the number of steps beyond which Spex no longer has to judge an instance again from its beginning.
@@ -92,6 +94,9 @@ func (s *story) drawEvent(d dice, left int, pace time.Duration) *event {
 	switch s.evidence {
 	case byTimes:
 		e.pause = 20*time.Millisecond + d.upTo(pace)
+		if len(s.log)%lullEvery == 0 { // no slow clock reaches back across a lull
+			e.pause += s.tolerance
+		}
 	case byCauses, byVersions:
 		e.pause = wrongClockPause
 	case byCommits:
@@ -114,6 +119,9 @@ func (s *story) plantFault(d dice) {
 	switch d.IntN(8) {
 	case 0, 1, 2: // all steps are there, and another order would fit
 		s.log[i], s.log[i+1] = s.log[i+1], e
+		if d.oneIn(2) {
+			s.overtaken = s.log[i]
+		}
 	case 3:
 		s.log = slices.Delete(s.log, i, i+1)
 	case 4:
