@@ -108,8 +108,9 @@ func (c Counts) Add(spec Spec, version uint64, t model.Transition, now int64) {
 
 // Withdraw takes back a step that was counted at a time, or later.
 func (c Counts) Withdraw(spec Spec, version uint64, t model.Transition, at int64) {
+	c.Begin(spec, 1) // a restore gives the counts to one shard only
 	all := c[spec]
-	if all == nil || version < all.first {
+	if version < all.first {
 		return
 	}
 	one := all.of[t]
