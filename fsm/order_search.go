@@ -61,6 +61,8 @@ type orderSearch struct {
 	// faults are those of best.
 	faults  []fault
 	replays int
+	// byTime is the arrangement of steps in which none keeps the order of arrival.
+	byTime []int
 }
 
 // newSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
@@ -90,7 +92,8 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 		o.steps[i] = draft.history.at(e.seq).when(e.seq, p.rules.tolerance)
 		o.steps[i].Choice &^= timeline.AsArrived
 	}
-	o.best = o.replay(o.steps)
+	o.byTime = timeline.Arrange(o.steps)
+	o.best = o.replay(o.steps, o.byTime)
 	if o.best.refused == nil {
 		o.faults = o.best.faults(p)
 	}
@@ -158,12 +161,12 @@ func subset(some, all []fault) bool {
 	return !slices.ContainsFunc(some, func(f fault) bool { return !slices.Contains(all, f) })
 }
 
-// replay judges the draft in the order that follows from some choices.
-func (o *orderSearch) replay(steps []timeline.Step) *replay {
+// replay judges the draft in an arrangement, which follows from the choices of steps.
+func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 	o.replays++
 	draft := *o.draft
 	events := append(make([]event, 0, len(o.events)+1), o.begins...)
-	for _, i := range timeline.Arrange(steps) {
+	for _, i := range arranged {
 		e := o.events[i]
 		events = append(events, e)
 		if st := *draft.history.at(e.seq); st.choice() != steps[i].Choice {
@@ -192,7 +195,12 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 	if !changed {
 		return
 	}
-	r := o.replay(steps)
+	arranged := timeline.Arrange(steps)
+	if !timeline.Tolerated(steps, arranged, o.byTime) {
+		o.replays++
+		return
+	}
+	r := o.replay(steps, arranged)
 	if r.refused != nil {
 		return
 	}

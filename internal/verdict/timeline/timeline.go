@@ -66,6 +66,33 @@ func (s *Step) doubts(earlier *Step) bool {
 	return s.Time < earlier.Time && s.Near(earlier) && !earlier.Follows(s, false) && !s.Follows(earlier, true)
 }
 
+// staysBehind reports whether a choice keeps a step behind one that arrived earlier. A step that waits for its turn of arrival is not
+// overtaken by one that is later by both orders.
+func (s *Step) staysBehind(earlier *Step) bool {
+	if s.Time < earlier.Time {
+		return s.Choice&AsArrived != 0 && s.doubts(earlier)
+	}
+	return earlier.Choice&AsArrived != 0 && !earlier.Follows(s, false)
+}
+
+// Tolerated reports whether the clocks explain each pair of steps that an arrangement has the other way round than byTime. A step can
+// wait for a near one that waits for a third, which is not near.
+func Tolerated(steps []Step, list, byTime []int) bool {
+	places := make([]int, len(steps))
+	for place, i := range byTime {
+		places[i] = place
+	}
+	for place, i := range list {
+		for _, k := range list[:place] {
+			swapped := places[k] > places[i] && !steps[i].SameMoment(&steps[k])
+			if swapped && steps[i].Time < steps[k].Time && !steps[i].Near(&steps[k]) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // Doubtful returns the indexes of the steps for which AsArrived makes a difference. The steps are in the order of arrival.
 func Doubtful(steps []Step) (list []int) {
 	for i := range steps {
@@ -84,7 +111,7 @@ func Doubtful(steps []Step) (list []int) {
 func Arrange(steps []Step) []int {
 	waits := func(i, k int) bool {
 		s, o := &steps[i], &steps[k]
-		return i != k && (s.Follows(o, i > k) || i > k && s.Choice&AsArrived != 0 && s.doubts(o))
+		return i != k && (s.Follows(o, i > k) || i > k && s.staysBehind(o))
 	}
 	const placed = -1
 	waiting := make([]int, len(steps))
