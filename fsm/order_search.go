@@ -95,7 +95,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	o.byTime = timeline.Arrange(o.steps)
 	o.best = o.replay(o.steps, o.byTime)
 	if o.best.refused == nil {
-		o.faults = o.best.faults(p)
+		o.faults = o.faultsOf(o.best)
 	}
 	return o
 }
@@ -182,6 +182,33 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 	return r
 }
 
+// faultsOf returns the faults of an order. While the instance is overdue, they include the deadlines that the timers would report next.
+// Otherwise each report would make the other order look better, without an end.
+func (o *orderSearch) faultsOf(r *replay) []fault {
+	list, s, in := r.faults(o.p), o.judge, r.rec.live
+	if !o.rec.live.reportedOverdue() {
+		return list
+	}
+	if len(in.rules.GetDeadlines()) > 0 {
+		o.p.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+			if d.Due < s.entry.now {
+				list = append(list, faultOf(f))
+			}
+			return false
+		})
+	}
+	s.beginIdle(o.p, in)
+	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
+		list = append(list, fault{seq: in.latest(), kind: rules.Timeout})
+	}
+	return list
+}
+
+// reportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
+func (in *instance) reportedOverdue() bool {
+	return in.timedOut != 0 && in.timedOut == in.latest() || anyOverdue(in.rules)
+}
+
 // try changes the choices of some steps. It keeps the change if the instance then has only some of its faults, and no others.
 func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
 	if len(o.faults) == 0 || o.replays >= maxReplays {
@@ -204,7 +231,7 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 	if r.refused != nil {
 		return
 	}
-	if faults := r.faults(o.p); len(faults) < len(o.faults) && subset(faults, o.faults) {
+	if faults := o.faultsOf(r); len(faults) < len(o.faults) && subset(faults, o.faults) {
 		o.best, o.steps, o.faults = r, steps, faults
 	}
 }
