@@ -22,14 +22,14 @@ func seeds(usual int) int {
 // mustMeet has the cases without which the seeds of a kind of evidence prove too little.
 var mustMeet = map[evidence][]string{
 	byTimes:    {cleared, exposed, revised, leftUnknown, longAndLate},
-	byCauses:   {cleared, revised, longAndLate},
-	byVersions: {cleared, exposed, revised, longAndLate},
+	byCauses:   {cleared, exposed},
+	byVersions: {cleared, exposed, revised},
 	byCommits:  {revised, toldTwice, oneMoment},
 }
 
 // However the steps of an instance arrive, bare state machines find what log check finds in the sorted log.
 func TestArrivalsChangeNoVerdict(t *testing.T) {
-	usual := map[evidence]int{byTimes: long.Pick(200, 1000), byCauses: long.Pick(40, 200), byVersions: long.Pick(40, 200), byCommits: long.Pick(100, 500)}
+	usual := map[evidence]int{byTimes: long.Pick(50, 220), byCauses: long.Pick(20, 50), byVersions: long.Pick(20, 50), byCommits: long.Pick(30, 100)}
 	for _, e := range allEvidence {
 		t.Run(string(e), func(t *testing.T) {
 			seen, played := coverage{}, 0

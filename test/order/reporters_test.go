@@ -223,7 +223,8 @@ func (s *story) record(e *event, mapping string) *spexv1.TransitionRequest {
 	}
 }
 
-// awaitBeginning does what a client does with a step whose instance has not begun: it waits, unless the step can adopt the instance.
+// awaitBeginning does what a client does with a step whose instance has not begun: it waits. One step that can adopt the instance
+// may come just before the beginning. A step that happened before that adoption, and arrived in between, would be left unchecked.
 func (s *story) awaitBeginning() {
 	begun := s.messages[0].arrives
 	for _, m := range s.messages {
@@ -231,10 +232,14 @@ func (s *story) awaitBeginning() {
 			begun = m.arrives
 		}
 	}
+	adopted := false
 	for _, m := range s.messages {
-		adopts := m.request.GetAdopt() && m.request.GetToState() != ""
-		if m.event.number > 0 && !adopts && m.arrives.Before(begun) {
-			m.arrives = begun
+		if m.event.number == 0 || !m.arrives.Before(begun) {
+			continue
+		}
+		m.arrives = begun
+		if !adopted && m.request.GetAdopt() && m.request.GetToState() != "" {
+			m.arrives, adopted = begun.Add(-time.Nanosecond), true
 		}
 	}
 }
