@@ -182,11 +182,11 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 	return r
 }
 
-// faultsOf returns the faults of an order. While the instance is overdue, they include the deadlines that the timers would report next.
+// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
 // Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replay) []fault {
 	list, s, in := r.faults(o.p), o.judge, r.rec.live
-	if !o.rec.live.reportedOverdue() {
+	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
 		return list
 	}
 	if len(in.rules.GetDeadlines()) > 0 {
