@@ -252,6 +252,10 @@ func apiRules() map[string]requestRules {
 				"occurrences":  {{"none", uint32(0), fine}, {"without a specification", uint32(2), invalid}},
 				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"worst", spexv1.DeviationOrder(2), fine}, {"unknown", spexv1.DeviationOrder(3), invalid}},
 				"only_list":    nil, "with_due": nil, "periods": nil, "ids": deviationIDs, "since": moments, "until": moments,
+				"settling": {
+					{"some", &spexv1.Settling{AwaitThrough: &timestamppb.Timestamp{Seconds: 2e9}}, fine},
+					{"no time", &spexv1.Settling{AwaitThrough: &timestamppb.Timestamp{Nanos: -1}}, invalid},
+				},
 				"states": {{"known", []string{"back", "open"}, fine}, {"unknown", []string{"open", "closed"}, invalid}},
 				"kinds":  {{"known", []string{"timeout"}, fine}, {"unknown", []string{"rule"}, invalid}}},
 		},

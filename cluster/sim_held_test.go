@@ -78,7 +78,7 @@ func (c *checks) freed(shard uint32, index uint64, refs []fsm.StepRef) {
 	}
 }
 
-// holdsAtRest checks that every step that was held is in its instance, is reported as lost, or
+// holdsAtRest checks that every step that was held is in its instance, is reported as lost or as out of order, or
 // still waits. No step may wait longer than simHold after its time.
 func (c *checks) holdsAtRest() {
 	missing, lost := 0, 0
@@ -90,6 +90,12 @@ func (c *checks) holdsAtRest() {
 	for id := uint32(1); id <= c.w.shards; id++ {
 		page := c.shard(id).Reports(0, fsm.ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 1<<20)
 		lost += len(page.Reports)
+		entries, _ := c.shard(id).Ledger(c.w.clients.keys[0].Namespace, "")
+		for _, e := range entries { // only the steps that follow others have event times
+			if why, dropped := e.Dropped(); dropped && why == typesv1.Effect_EFFECT_OUT_OF_ORDER {
+				lost += int(e.Count)
+			}
+		}
 		for _, key := range c.w.clients.keys {
 			for _, h := range c.shard(id).Held(key) {
 				missing--

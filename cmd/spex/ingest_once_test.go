@@ -44,8 +44,9 @@ func TestIngestedRecordsCountOnce(t *testing.T) {
 		"edited versions": func(s session) { editedSession(s, ", position: e.v") },
 		"edited events":   editedEventsSession,
 		"mended":          func(s session) { mendedSession(s, "") },
-		"mended versions": func(s session) { mendedSession(s, ", position: e.v, event_id: e.v") },
-		"kept":            keptSession, "older": olderSession, "clocks": clocksSession, "overtaken": overtakenSession,
+		"mended versions": asArrived(func(s session) { mendedSession(s, ", position: e.v, event_id: e.v") }),
+		"kept":            keptSession, "older": olderSession, "clocks": asArrived(clocksSession), "overtaken": asArrived(overtakenSession),
+		"placed versions": placedVersionsSession, "placed times": placedTimesSession,
 		"merged": mergedSession, "lost update": lostUpdateSession, "misread": misreadSession,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,6 +60,40 @@ func TestIngestedRecordsCountOnce(t *testing.T) {
 }
 
 var everyBill = []string{"true"}
+
+// asArrived runs a session with a specification that keeps the order of arrival, where no record takes its place.
+func asArrived(test func(session)) func(session) {
+	return func(s session) {
+		s.write("bill.yaml", billSpec+"clock_tolerance: any\n")
+		s.says("spec apply bill.yaml", 0)
+		test(s)
+	}
+}
+
+// A version that was skipped takes its place, once. So does a record that a mended mapping no longer leaves out.
+func placedVersionsSession(s session) {
+	lines := []string{"a charge 50 10", "a close 0 30", "a credit 40 20", "a credit 40 20", "a charge 50 10", "a credit 10 21"}
+	s.bills(", position: e.v", everyBill, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 6 (3 taken, 1 began, 2 already read)", "!dropped", "!NOT CHECKED")
+	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 6 (6 already read)")
+	s.says("instance get a", 0, "state closed", "arrived late")
+
+	lines = []string{"b charge 50 1", "b credit 80 2", "b close 0 3"}
+	s.bills(", position: e.v", []string{`e.did != "credit"`}, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0)
+	s.bills(", position: e.v", everyBill, lines...)
+	s.says("ingest m.yaml", 0, "1 taken, 2 already read", `rule "covered" is broken`, "0 + 80 <= 50", "!forbidden:")
+}
+
+// Lines are judged by their times. If only the order of the lines is correct, and clock_skew allows it, that is no deviation.
+func placedTimesSession(s session) {
+	s.bills("", everyBill, "a charge 50 1000", "a close 0 2000", "a credit 1 1500")
+	s.says("ingest m.yaml --fail-on-deviation --fail-on-unchecked", 0, "steps 3 (2 taken, 1 began)")
+	s.bills("", everyBill, "b charge 50 1000", "b credit 1 1200", "b close 0 1100")
+	s.says("ingest m.yaml", 0, "No deviations", "1 instance with steps in an unknown order")
+	s.bills("", everyBill, "c charge 50 1000", "c credit 1 2000", "c close 0 1100")
+	s.says("ingest m.yaml", 0, "forbidden: closed --[credit]->")
+}
 
 func editedSession(s session, more string) {
 	lines := []string{"a charge 50 1", "a credit 30 2", "b charge 5 3", "b close 0 4"}
