@@ -194,7 +194,7 @@ func TestSimulationSeesBreaks(t *testing.T) {
 		{verdictWrong, "(I6, I7)"},
 		{outboxDropped, "(I6)"},
 		{replicasDiffer, "(I8)"},
-		{clockTrusted, "(I5)|(I10)"},
+		{clockTrusted, "(I5)|(I10)|the deadline of"}, // the timers wait while the time in a log is ahead
 		{timersAsleep, "the deadline of"},
 		{plansUnsettled, "is let go, and votes still"},
 		{dropsAnyVoter, "nobody can commit"},

@@ -6,11 +6,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/panics"
@@ -48,20 +46,9 @@ func TestPanicBesideACallReachesTheCall(t *testing.T) {
 }
 
 func testPanicBesideACallReachesTheCall(t *testing.T) {
-	var set atomic.Pointer[trap]
-	c := Start(t, Options{Shards: 2, Configure: func(_ int, cfg *server.Config) {
-		cfg.Hooks.Now = func() time.Time { // a watch uses the clock, but not the values of its context
-			if trap := set.Load(); trap != nil {
-				trap.spring()
-			}
-			return time.Now()
-		}
-	}})
+	c := Start(t, Options{Shards: 2})
 	cl, node := c.Client(), c.Server(0).Node()
 	apply(t, cl, pingPong("ping"))
-	if _, err := cl.TransferLeadership(testContext(t), 1, "n1"); err != nil { // only a follower's watch reads the clock
-		t.Fatal(err)
-	}
 	var steps []*spexv1.TransitionRequest
 	for shard := range uint32(2) {
 		id := inShard(t, 2, shard+1, "i", 0)
@@ -77,10 +64,6 @@ func testPanicBesideACallReachesTheCall(t *testing.T) {
 			_, _ = node.ListDeviations(ctx, &spexv1.ListDeviationsRequest{Namespace: "default", Limit: 1})
 		}},
 		{"(*Asker).All", func(ctx context.Context) { _, _ = node.Status(ctx, &spexv1.GetStatusRequest{}) }},
-		{"(*shardFollower).run", func(ctx context.Context) {
-			req := &spexv1.WatchRequest{Namespace: "default", Heartbeat: durationpb.New(time.Second)}
-			_ = node.Watch(ctx, req, func(*spexv1.WatchResponse) error { return nil })
-		}},
 		{"findByID", func(ctx context.Context) {
 			_, _ = node.EraseInstances(ctx, &spexv1.EraseInstancesRequest{Namespace: "default", Ids: []string{"nobody"}})
 		}},
@@ -90,7 +73,6 @@ func testPanicBesideACallReachesTheCall(t *testing.T) {
 	} {
 		runPart(t, tt.within, func(t testing.TB) {
 			ctx := &trap{Context: testContext(t), within: tt.within}
-			set.Store(ctx)
 			p := panics.Catch(func() { tt.call(ctx) })
 			if p == nil || p.Value != "trapped" || !strings.Contains(string(p.Stack), tt.within) {
 				t.Errorf("the call got the panic %v; the trap has sprung: %t", p, ctx.sprung.Load())

@@ -19,6 +19,7 @@ const shippingSpec = `
 name: order
 model: specification
 transitions: [{from: cart, action: pay, to: paid}, {from: paid, action: ship, to: sent}]
+clock_tolerance: any # a late step then withdraws only its deadline; test/order has the other withdrawals
 rules: [{name: soon, action: pay, expect: [ship], within: 2s}]
 `
 

@@ -1,8 +1,11 @@
 package watch
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/sys/panics"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -55,5 +58,20 @@ func TestReportsHaveCursors(t *testing.T) {
 		if longest > want.atMost || own*want.oneOf < len(resp.Reports) || total > len(resp.Reports)*watchCursorBytes+longest {
 			t.Errorf("%d shards: want up to %d bytes, in one of %d reports, and up to %d bytes for each report", shards, want.atMost, want.oneOf, watchCursorBytes)
 		}
+	}
+}
+
+// A panic on the goroutine that follows a shard ends the watch. It continues on the goroutine of the call, which stops the followers.
+func TestPanicOfAFollowerReachesTheCall(t *testing.T) {
+	ended := make(chan struct{})
+	w := &watch{
+		node: &Node{Catalog: fsm.NewCatalog(), Source: func(uint32) (*Source, error) { panic("trapped") }},
+		at:   newCursor("id", 1), followers: map[uint32]func(){}, end: func() { close(ended) },
+	}
+	w.follow(t.Context(), 1)
+	<-ended
+	p := panics.Catch(w.followers[1])
+	if p == nil || p.Value != "trapped" || !strings.Contains(string(p.Stack), "(*shardFollower).run") {
+		t.Errorf("the call got the panic %v", p)
 	}
 }
