@@ -231,7 +231,7 @@ func (s *shop) checkList() {
 	var listed []string
 	for _, d := range found.GetList() {
 		if d.GetFails() {
-			listed = append(listed, fmt.Sprint(s.bugOf(d), " ", d.GetCount()))
+			listed = append(listed, fmt.Sprint(d.GetLastInstance(), " ", d.GetCount()))
 		}
 	}
 	var want []string
@@ -243,15 +243,4 @@ func (s *shop) checkList() {
 	if !slices.Equal(listed, want) {
 		s.Errorf("the list of deviations has %q, want %q:\n%s", listed, want, s.spex.spex("deviations"))
 	}
-}
-
-// bugOf returns the sale that a deviation names. The list keeps few examples of a rule, and none if all of them were withdrawn. Then it is
-// the sale with that bug.
-func (s *shop) bugOf(d *spexv1.DeviationInfo) string {
-	for id, title := range s.planted {
-		if d.GetLastInstance() == "" && d.GetRule() == title {
-			return id
-		}
-	}
-	return d.GetLastInstance()
 }

@@ -267,3 +267,22 @@ func TestOnlyWhatHappensAfterTheMarkIsBack(t *testing.T) {
 		want("after new steps", triage.Back)
 	})
 }
+
+// After an outage, false findings push the true one out of the few examples that a shard keeps. The list still names its instance.
+func TestATrueBugKeepsItsExample(t *testing.T) {
+	inDepot(t, 1, 0, func(d depot) {
+		begun := time.Now().Add(-time.Minute)
+		ids := []string{"bug", "a", "b", "c", "d", "e", "f", "g"}
+		for _, id := range ids {
+			d.did(id, begun, "begin", "pack", "send")
+			d.did(id, begun.Add(20*time.Second), "bill")
+		}
+		for _, id := range ids[1:] {
+			d.did(id, begun.Add(10*time.Second), "weigh")
+		}
+		list := d.list(nil).GetList()
+		if len(list) != 1 || list[0].GetCount() != 1 || list[0].GetLastInstance() != "bug" || !strings.Contains(list[0].GetExplanation(), `"bug"`) {
+			d.Errorf("the list has %v", list)
+		}
+	})
+}

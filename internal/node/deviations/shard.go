@@ -64,7 +64,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			})
 		}
 	}
-	r.addParts(catalog, resp, listed, most)
+	r.addParts(catalog, resp, r.withExamples(listed), most)
 	r.countSteps(catalog, resp, now)
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	if req.GetSettling() != nil {
