@@ -67,8 +67,8 @@ func (r *readiness) ask(ctx context.Context, c *client.Client, id string) {
 // result returns the times at which each shard was ready, in order. The probes must have ended.
 func (r *readiness) result(t *testing.T) map[uint32][]time.Time {
 	t.Helper()
-	if written(r.times[1], time.Time{}, time.Now()) <= lateness {
-		t.Errorf("shard 1 was never ready for %s, so no report could count as late; the last error: %v", lateness, r.err)
+	if n := len(r.times[1]); n < int(lateness/readinessPace) {
+		t.Errorf("shard 1 was ready only %d times, so no report could count as late; the last error: %v", n, r.err)
 	}
 	return r.times
 }
