@@ -237,27 +237,32 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 }
 
 // tryMoments tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
+// They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
 func (o *orderSearch) tryMoments() {
 	if len(o.faults) == 0 {
 		return
 	}
 	for _, moment := range slices.Backward(timeline.Moments(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
-		faulty := false
 		for _, i := range moment {
-			seq := o.steps[i].Seq
-			faulty = faulty || slices.ContainsFunc(o.faults, func(f fault) bool { return f.seq == seq })
-			if o.p.keepsState(o.draft.history.at(seq).asked()) {
+			if o.p.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
 				keepers = append(keepers, i)
 			}
 		}
-		if !faulty || len(keepers) == len(moment) {
+		if !slices.ContainsFunc(moment, o.atFault) || len(keepers) == len(moment) {
 			continue
 		}
 		for _, choice := range []timeline.Choice{0, timeline.First, timeline.Last} {
-			o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
+			if choice != timeline.Last || slices.ContainsFunc(keepers, o.atFault) {
+				o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
+			}
 		}
 	}
+}
+
+// atFault reports whether the best order has a fault at the step with an index.
+func (o *orderSearch) atFault(i int) bool {
+	return slices.ContainsFunc(o.faults, func(f fault) bool { return f.seq == o.steps[i].Seq })
 }
 
 // tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and

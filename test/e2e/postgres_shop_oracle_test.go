@@ -94,39 +94,69 @@ all_steps (instance, action, state, amount, existing, c, n, entry) as (
 	union all select o.instance, 'void', null, d.amount, false, d.c, d.n, entry
 		from counted o join changed d on d.item = o.item and d.deleted where entry = 3
 )
-select instance, action, state, amount, existing, row_number() over (partition by instance order by c,
+select instance, action, state, amount, existing, c, row_number() over (partition by instance order by c,
 	greatest(n, (select n from changed where (instance, c) = (s.instance, s.c) and inserted and s.n > 0)), action <> '__initialisation__', n, entry) as seq
 from all_steps s;
 create index on steps (instance, seq);
 analyze steps;
 
--- Each step with the state and the totals before it.
-create table judged as
-select *, coalesce((select state from steps where instance = s.instance and seq < s.seq and state is not null order by seq desc limit 1), '') as old_state,
-	first_value(amount) over (partition by instance order by seq) as own_amount,
+-- A transaction is one moment. Its steps that keep the state count as written (way 0), before its others (-1), or after them (1).
+create table placed as
+select *, row_number() over (partition by instance, way order by c, action <> '__initialisation__', existing,
+	case when state is null then way else 0 end, seq) as place
+from steps, (values (0), (-1), (1)) ways (way);
+create index on placed (instance, way, place);
+analyze placed;
+
+-- Each step with the state and the totals before it, in each way.
+create table tried as
+select *, coalesce((select state from placed where (instance, way) = (s.instance, s.way) and place < s.place and state is not null order by place desc limit 1), '') as old_state,
+	first_value(amount) over (partition by instance, way order by place) as own_amount,
 	coalesce(sum(amount) filter (where action = 'place') over earlier, 0) as placed,
 	coalesce(sum(amount) filter (where action = 'collect') over earlier, 0) as collected,
 	coalesce(sum(amount) filter (where action = 'refund') over earlier, 0) as refunded,
 	coalesce(sum(amount) filter (where action = 'void') over earlier, 0) as voided,
 	count(*) filter (where action = 'refund') over earlier as refunds,
 	count(*) filter (where action = 'ship') over earlier as parcels
-from steps s window earlier as (partition by instance order by seq rows between unbounded preceding and 1 preceding);
+from placed s window earlier as (partition by instance, way order by place rows between unbounded preceding and 1 preceding);
+
+create table faults (instance, c, way, seq, keeps, finding) as
+with live as (select *, instance like 'order-%' as of_order from tried where not existing)
+select instance, c, way, seq, state is null, finding from live, lateral (values
+	(format('forbidden %s -%s-> %s', old_state, action, coalesce(state, old_state)),
+		action = '__unknown__' or action = 'ship' and old_state not in ('paid', 'completed') or action = 'refund' and not of_order and old_state <> 'captured'),
+	('broken paid-in-full', action = 'pay' and collected < placed),
+	('broken within-payments', action = 'refund' and of_order and refunded - voided + amount > collected),
+	('broken two-parcels', action = 'ship' and parcels >= 2),
+	('broken within-amount', action = 'refund' and not of_order and refunded + amount > own_amount),
+	('broken one-refund', action = 'refund' and not of_order and refunds > 0)
+) checks (finding, found) where found;
+
+-- Another way counts if it has only some of the faults. The last one must be for a fault of a step that keeps the state.
+create table chosen as
+with sets as (
+	select instance, c,
+		coalesce(array_agg(fault) filter (where way = 0), '{}') as written, bool_or(keeps) filter (where way = 0) as written_keeps,
+		coalesce(array_agg(fault) filter (where way = -1), '{}') as early, bool_or(keeps) filter (where way = -1) as early_keeps,
+		coalesce(array_agg(fault) filter (where way = 1), '{}') as late
+	from faults, concat(seq, regexp_replace(finding, '^forbidden.*', 'forbidden')) fault group by instance, c
+)
+select instance, c, case
+	when early <@ written and not written <@ early then case when early_keeps and late <@ early and not early <@ late then 1 else -1 end
+	when written_keeps and late <@ written and not written <@ late then 1
+	else 0 end as best
+from sets;
+
+create table judged as select tried.* from tried left join chosen using (instance, c) where way = coalesce(best, 0);
 
 create table findings (instance, seq, finding) as
-with live as (select *, instance like 'order-%' as of_order from judged where not existing),
-old as (
+with old as (
 	select instance, instance like 'order-%' as of_order, min(own_amount) as own_amount,
 		coalesce(sum(amount) filter (where action = 'collect'), 0) as collected, sum(amount) filter (where action = 'refund') as refunded,
 		count(*) filter (where action = 'refund') as refunds, count(*) filter (where action = 'ship') as parcels
 	from judged where existing group by instance
 )
-select instance, seq, format('forbidden %s -%s-> %s', old_state, action, coalesce(state, old_state)) from live
-	where action = '__unknown__' or action = 'ship' and old_state not in ('paid', 'completed') or action = 'refund' and not of_order and old_state <> 'captured'
-union all select instance, seq, 'broken paid-in-full' from live where action = 'pay' and collected < placed
-union all select instance, seq, 'broken within-payments' from live where action = 'refund' and of_order and refunded - voided + amount > collected
-union all select instance, seq, 'broken two-parcels' from live where action = 'ship' and parcels >= 2
-union all select instance, seq, 'broken within-amount' from live where action = 'refund' and not of_order and refunded + amount > own_amount
-union all select instance, seq, 'broken one-refund' from live where action = 'refund' and not of_order and refunds > 0
+select instance, seq, finding from faults join chosen using (instance, c) where way = best
 union all select instance, null, 'existing within-payments' from old where of_order and refunded > collected
 union all select instance, null, 'existing two-parcels' from old where parcels > 2
 union all select instance, null, 'existing within-amount' from old where not of_order and refunded > own_amount
