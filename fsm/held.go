@@ -157,6 +157,9 @@ func (s *Shard) causesOf(rec *record, c *statev1.Step) causes {
 	found := s.findCauses(rec, c.GetAfter())
 	if unsure(c) && rec != nil && rec.live != nil {
 		found.missing = append(found.missing, except(s.gaps(rec), c.GetRequestId())...)
+		if s.lacksBeginning(rec, c) {
+			found.missing = append(found.missing, spec.Initialisation)
+		}
 	}
 	return found
 }
@@ -359,6 +362,7 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 	gaps, done := s.gaps(rec), false
 	return s.unhold(key, func(rec *record, st heldStep) bool {
 		first := !done && unsure(st.cmd) && len(except(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd.GetAfter()).missing) == 0
+		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
 	})

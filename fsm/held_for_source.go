@@ -23,8 +23,6 @@ func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourc
 
 // skipOrHold deals with an observation that finds no instance, and begins none.
 func (s *Shard) skipOrHold(key Key, rec *record, c *statev1.Step, req request) Result {
-	// A source that waited for room would keep its own watermark, and so these holds, from moving. And steps with causes need room too.
-	room := len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 	switch o := c.GetObservation(); {
 	case !o.GetSourceBehind():
 	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
@@ -32,12 +30,18 @@ func (s *Shard) skipOrHold(key Key, rec *record, c *statev1.Step, req request) R
 		if o.GetMode() == statev1.Observation_MODE_ADOPT || o.GetOnce() != nil && !o.GetOnce().GetEnds() {
 			s.countDropped(key, rec, c, effectSkipped)
 		}
-	case room:
+	case s.hasSpareHolds(key):
 		held := proto.CloneOf(c) // the decoder uses the memory of c again
 		held.After = []string{spec.Initialisation}
 		return s.hold(rec, key, held)
 	}
 	return s.storeNoStep(key, rec, c, req, effectSkipped)
+}
+
+// hasSpareHolds reports whether the shard has room to hold a step that has not asked for it. A source that waited for room would keep
+// its own watermark, and so these holds, from moving. And steps with causes need room too.
+func (s *Shard) hasSpareHolds(key Key) bool {
+	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
 // sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step.

@@ -108,7 +108,8 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 	e.mark(namedFrom, o.GetFromState() != "")
 	e.mark(ofSource, position != nil)
 	e.mark(hasVersion, numbered)
-	if position != nil && (numbered || commit != 0 || reading.GetSkewMillis() == 0) {
+	overtakable := commit != 0 && req.arrived != now // later changes of its source may have passed it while it was held
+	if position != nil && (numbered || !overtakable && (commit != 0 || reading.GetSkewMillis() == 0)) {
 		e.source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
 	}
 	if commit != 0 {

@@ -54,7 +54,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	}
 	next := step{time: s.now, given: req.given, evidence: req.evidence}
 	when := next.when(in.seq+1, p.rules.tolerance)
-	reach := in.reachOf(&when, req, p.rules.tolerance)
+	reach := in.reachOf(&when, req, p.rules.tolerance, s.mayFollowAdoption(rec, p, c, req))
 	req.mark(newest, reach.newest)
 	req.mark(movable, moves)
 	if reach.lowest == 0 {
@@ -74,6 +74,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 			return res, true
 		}
 	}
+	s.keepAdoption(rec)
 	return s.takeUnplaced(rec, p, c, req, reach.notAfter <= when.Time+when.Tolerance)
 }
 
@@ -103,13 +104,14 @@ type reach struct {
 	suspect bool
 }
 
-// reachOf walks back from the latest step. For a step in order, it usually looks at that one alone.
-func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64) (r reach) {
+// reachOf walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
+// adoption stays first like any other beginning.
+func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, afterAdoption bool) (r reach) {
 	h, lowest := &in.history, next.Seq
 	r.newest = len(req.missing) == 0
 	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
 		st := h.at(seq)
-		begins, untimed := seq == 1 && st.kind != stepAdopted, st.happened() == 0 && !st.is(movable)
+		begins, untimed := seq == 1 && (st.kind != stepAdopted || afterAdoption), st.happened() == 0 && !st.is(movable)
 		if (begins || untimed) && r.lowest != 0 && !st.is(guessed) {
 			r.suspect = r.suspect || st.when(seq, 0).NotAfter > next.Time+tolerance
 		}

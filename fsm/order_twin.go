@@ -16,16 +16,14 @@ import (
 // joinTwin joins a request with the step that tells of the same event. done is false if there is none.
 func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	in := rec.live
-	if c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
+	first := in.guessedAdoption()
+	if c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS || first != nil && req.precedes(first) && p.impliesBeginning(c) {
 		if res, done = s.observeBeginning(rec, p, c, req); done {
 			return res, true
 		}
 	}
-	if !in.history.has(in.seq) {
-		return res, false
-	}
-	before := in.history.at(in.seq)
-	req.mark(mixed, before.is(mixed) || before.is(movable) && before.is(ofSource) != req.is(ofSource))
+	before := in.lastWithEvidence()
+	req.mark(mixed, before != nil && (before.is(mixed) || before.is(ofSource) != req.is(ofSource)))
 	if !req.is(mixed) {
 		return res, false
 	}
@@ -34,22 +32,52 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	if seq == 0 {
 		return res, false
 	}
+	if seq == 1 {
+		return s.noteTwin(rec, p, c, req, seq), true
+	}
 	draft := *in
 	draft.history.set(seq, joined(in.history.at(seq), &next, in.seq))
 	v := s.revise(rec, p, &draft, seq)
 	if v == nil || v.refused != nil {
-		return res, false
+		return s.noteTwin(rec, p, c, req, seq), true
 	}
 	return s.acknowledgeRevised(rec, v, seq, *req), true
+}
+
+// lastWithEvidence returns the step with evidence that has arrived last, or nil if there is none within reach.
+func (in *instance) lastWithEvidence() *step {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); st.flags != 0 {
+			return st
+		}
+	}
+	return nil
+}
+
+// noteTwin is for a request whose twin, the step seq, cannot be judged again. The request is no second step. It counts as not
+// checked if its action may have had another verdict.
+func (s *Shard) noteTwin(rec *record, p *specState, c *statev1.Step, req *request, seq uint64) Result {
+	st := *rec.live.history.at(seq)
+	st.flags |= toldTwice | mixed
+	checked := c.GetAction() == "" || c.GetAction() == st.t.Action
+	if st.kind == stepAdopted { // the data is for the step that a beginning makes of the adoption
+		st.data, checked = withFields(st.data, req.data), len(p.waysOf(c.GetAction(), st.t.To)) > 0
+	}
+	rec.live.history.set(seq, st)
+	s.put(rec)
+	if !checked {
+		return s.dropLate(rec, p, c, *req)
+	}
+	return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged)
 }
 
 // twinOf returns the step that is nearest in time among those that may tell of the same event as a new one, or 0.
 func (p *specState) twinOf(in *instance, next *step) (twin uint64) {
 	h, at, nearest := &in.history, next.happened(), p.rules.tolerance
-	for seq := in.seq; at != 0 && seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	for seq := in.seq; at != 0 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
 		st := h.at(seq)
-		if !st.passable() {
-			break
+		if st.flags == 0 || seq == 1 && st.kind != stepAdopted {
+			continue
 		}
 		apart := max(st.happened()-at, at-st.happened())
 		if st.is(toldTwice) || st.bridges() || st.is(ofSource) == next.is(ofSource) || apart < 0 || apart > nearest {
@@ -113,10 +141,11 @@ func withFields(data, more rules.Data) rules.Data {
 	return rules.DataOf(fields)
 }
 
-// observeBeginning is for a record that says that it begins an instance which exists. If the record also has a step, done is false.
+// observeBeginning is for a record that says or implies that it begins an instance which exists. If the record also has a step, done is false.
 func (s *Shard) observeBeginning(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	first, continues := p.firstJudged(c, "")
 	begin := step{t: &first.t, time: s.now, given: given{eventTime: req.eventTime}, evidence: req.evidence}
+	begin.mark(guessed, c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
 		begin.data = req.data
 	}
@@ -158,7 +187,7 @@ func (s *judge) beginAgain(rec *record, p *specState, begin step, meta rules.Dat
 	tolerance, apart := p.rules.tolerance, begin.happened()-cmp.Or(first.happened(), first.time)
 	switch {
 	case first.is(guessed) && !first.is(barrier) && apart <= tolerance:
-		begin.time, begin.flags = first.time, begin.flags&(ofSource|hasVersion)|movable|newest|arrivedLate
+		begin.time, begin.flags = first.time, begin.flags&(ofSource|hasVersion|guessed)|movable|newest|arrivedLate
 		draft.history.set(1, begin)
 		draft.adopted, draft.saved = false, nil
 		if first.kind == stepAdopted && first.is(namedState) { // the record that has adopted the instance needs a step of its own now

@@ -223,23 +223,20 @@ func (s *story) record(e *event, mapping string) *spexv1.TransitionRequest {
 	}
 }
 
-// awaitBeginning does what a client does with a step whose instance has not begun: it waits. One step that can adopt the instance
-// may come just before the beginning. A step that happened before that adoption, and arrived in between, would be left unchecked.
+// awaitBeginning does what a client does with a step whose instance does not exist: it waits, until the beginning or an adoption.
 func (s *story) awaitBeginning() {
-	begun := s.messages[0].arrives
+	creates := func(m *message) bool {
+		return m.event.number == 0 || m.request.GetAdopt() && m.request.GetToState() != ""
+	}
+	exists := s.messages[0].arrives
 	for _, m := range s.messages {
-		if m.event.number == 0 && m.arrives.Before(begun) {
-			begun = m.arrives
+		if creates(m) && m.arrives.Before(exists) {
+			exists = m.arrives
 		}
 	}
-	adopted := false
 	for _, m := range s.messages {
-		if m.event.number == 0 || !m.arrives.Before(begun) {
-			continue
-		}
-		m.arrives = begun
-		if !adopted && m.request.GetAdopt() && m.request.GetToState() != "" {
-			m.arrives, adopted = begun.Add(-time.Nanosecond), true
+		if !creates(m) && !m.arrives.After(exists) {
+			m.arrives = exists.Add(time.Nanosecond)
 		}
 	}
 }
