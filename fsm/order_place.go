@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/model"
@@ -85,7 +86,7 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):
 		return s.dropLate(rec, p, c, *req), true
 	case len(steps) == 1 && !near:
-		s.countDropped(rec.key, rec, c, effectOutOfOrder)
+		s.countUnplaced(rec, c)
 	}
 	req.flags &^= movable
 	return res, false
@@ -230,8 +231,17 @@ func (s *Shard) dropLate(rec *record, p *specState, c *statev1.Step, req request
 		in.bar()
 		s.put(rec)
 	}
-	s.countDropped(rec.key, rec, c, effectOutOfOrder)
+	s.countUnplaced(rec, c)
 	return s.storeNoStep(rec.key, rec, c, req, effectOutOfOrder)
+}
+
+// countUnplaced counts a late step as not checked.
+func (s *Shard) countUnplaced(rec *record, c *statev1.Step) {
+	why := effectOutOfOrder
+	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
+		why = effect(ledger.TooLate)
+	}
+	s.countDropped(rec.key, rec, c, why)
 }
 
 // passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.

@@ -91,6 +91,10 @@ func tellCounts(s *scenario, m *Shard, key SpecKey) {
 		what := lowerName(e.Kind, "REPORT_KIND_")
 		if why, dropped := e.Dropped(); e.Key == ledger.OrderUnknownKey(key.Namespace, key.Name) {
 			what = "order unknown"
+		} else if why == ledger.TooLate {
+			what = "too late"
+		} else if why == ledger.DataDiffers {
+			what = "data differs"
 		} else if dropped {
 			what = lowerName(why, "EFFECT_")
 		}

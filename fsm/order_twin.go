@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,6 +32,9 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	seq := p.twinOf(in, &next)
 	if seq == 0 {
 		return res, false
+	}
+	if twin := in.history.at(seq); p.ruleSet.Differ(cmp.Or(next.t.Action, twin.t.Action), twin.data, next.data) {
+		s.countDropped(rec.key, rec, c, effect(ledger.DataDiffers))
 	}
 	if seq == 1 {
 		return s.noteTwin(rec, p, c, req, seq), true
@@ -95,6 +99,8 @@ func (p *specState) sameEvent(record, reported *step) bool {
 	r, t := record.asked(), reported.asked()
 	switch {
 	case t.Action == "", r.To != "" && t.To != "" && r.To != t.To:
+		return false
+	case p.table().OnlyStays(t.Action) && p.ruleSet.Differ(t.Action, record.data, reported.data): // only its data tells one refund from the next
 		return false
 	case r.Action != "":
 		return r.Action == t.Action && record.database != 0

@@ -305,7 +305,7 @@ func ledgerCounter(k ledger.Key) counter {
 	switch {
 	case k == ledger.OrderUnknownKey(namespace, k.Spec):
 		return counter{unplaced, orderUnknown}
-	case k == ledger.DroppedKey(namespace, k.Spec, typesv1.Effect_EFFECT_OUT_OF_ORDER):
+	case k == ledger.DroppedKey(namespace, k.Spec, typesv1.Effect_EFFECT_OUT_OF_ORDER), k == ledger.DroppedKey(namespace, k.Spec, ledger.TooLate):
 		return counter{unplaced, outOfOrder}
 	case k.Kind == ledger.Unchecked && k.Rule != "":
 		return counter{} // it has only the first of each instance

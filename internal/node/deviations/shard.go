@@ -95,6 +95,10 @@ func droppedSteps(e *ledger.Entry, why typesv1.Effect) *spexv1.BlindSpot {
 		b.Kind = triage.MaybeRepeated
 	case typesv1.Effect_EFFECT_SKIPPED:
 		b.Kind = triage.NeverBegun
+	case ledger.TooLate:
+		b.Kind = triage.TooLate
+	case ledger.DataDiffers:
+		b.Kind = triage.DataDiffers
 	}
 	if len(e.Recent) > 0 {
 		b.Example.Instance, b.Example.EventTime = e.Recent[0].GetStep().GetKey().GetId(), happened(e.Recent[0])

@@ -5,6 +5,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// These are reasons for DroppedKey that no response has as its effect.
+const (
+	orderUnknown typesv1.Effect = 200 + iota
+	// TooLate is the reason for the step of a program that cannot take its place. Unlike a source, a program cannot be read again.
+	TooLate
+	// DataDiffers is the reason for the data of a program's step, if a source has told of the same step with other values.
+	DataDiffers
+)
+
 // DroppedKey returns the key of the steps of a specification that were dropped for one reason. They are unchecked, of no rule and
 // no version.
 func DroppedKey(namespace, spec string, why typesv1.Effect) Key {
@@ -33,5 +42,5 @@ func (l Ledger) Mend(k Key, steps uint64) {
 }
 
 // OrderUnknownKey returns the key of the instances of a specification that are not checked, since the order of their steps is
-// unknown. Drop counts them, and Mend those whose order has become known. Its reason is no typesv1.Effect.
-func OrderUnknownKey(namespace, spec string) Key { return DroppedKey(namespace, spec, -1) }
+// unknown. Drop counts them, and Mend those whose order has become known.
+func OrderUnknownKey(namespace, spec string) Key { return DroppedKey(namespace, spec, orderUnknown) }

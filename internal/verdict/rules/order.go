@@ -58,3 +58,24 @@ func (c *check) meetAlongside() {
 		}
 	}
 }
+
+// Differ reports whether two accounts of a step give a declared field different values, and a rule concerns its action. Times do not
+// count, since clocks differ.
+func (s *Set) Differ(action string, a, b Data) bool {
+	if len(s.byAction[action]) == 0 {
+		return false
+	}
+	for field, text := range a.All() {
+		kind, declared := s.types[field]
+		other, told := b.get(field)
+		if !declared || !told || other == text || kind == typesv1.DataType_DATA_TYPE_TIME {
+			continue
+		}
+		v, valid := parse(kind, text)
+		w, otherValid := parse(kind, other)
+		if !valid || !otherValid || v != w {
+			return true
+		}
+	}
+	return false
+}

@@ -40,6 +40,8 @@ const (
 	MaybeErased    = "maybe_erased"
 	MaybeRepeated  = "maybe_repeated"
 	NeverBegun     = "never_begun"
+	TooLate        = "too_late"
+	DataDiffers    = "data_differs"
 	OrderUnknown   = "order_unknown"
 	Unsettled      = "unsettled"
 )

@@ -11,7 +11,9 @@ import (
 // and those that were read again since as the count: after a split, these may be on different shards.
 func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
 	for _, k := range [...]struct{ kind, text string }{
-		{OutOfOrder, "Spex has dropped %s that came after later ones, too late to be put in order, or had a used position: send steps sooner, or put the records in order and see 'spex ingest --read-again'."},
+		{OutOfOrder, "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'."},
+		{TooLate, "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time."},
+		{DataDiffers, "A service and a source have told of %s with different data. Spex has checked only the source's values: let both send the same."},
 		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
 		{MaybeRepeated, "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table."},
 		{NeverBegun, "Ingest has skipped %s of instances that no source has begun or adopted: give the mapping a state, or begins."},
@@ -44,7 +46,8 @@ func (f Findings) orderUnknown(spec string) []*spexv1.BlindSpot {
 	if all <= known {
 		return nil
 	}
-	text := fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance. "+
-		"Lower clock_tolerance if your clocks agree, or let each step name its cause with 'after'.", wording.Count(all-known, "instance"))
+	text := fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance, "+
+		"or lie before the beginning. Lower clock_tolerance if your clocks agree, give the beginning an event time, "+
+		"or let each step name its cause with 'after'.", wording.Count(all-known, "instance"))
 	return []*spexv1.BlindSpot{{Kind: OrderUnknown, Spec: spec, Count: all - known, Where: "order_unknown", Text: text}}
 }
