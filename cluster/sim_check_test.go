@@ -33,6 +33,8 @@ type checks struct {
 	// the request ids of steps that may be held.
 	holds   map[string]*checkedHold
 	byEvent map[int64]string
+	// drops has the request ids of the steps that were dropped when they arrived.
+	drops map[string]bool
 	// logTime is the time of the newest entry.
 	logTime map[uint32]int64
 	verdict map[string]typesv1.Verdict
@@ -78,6 +80,7 @@ func newChecks(w *world) *checks {
 	return &checks{
 		w: w, shards: map[uint32]*fsm.Shard{}, catalog: fsm.NewCatalog(), steps: map[fsm.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
 		runs: map[runKey]*checkedRun{}, versions: map[fsm.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
+		drops: map[string]bool{},
 	}
 }
 
@@ -161,7 +164,10 @@ func (c *checks) entry(shard uint32, index uint64, e logEntry) {
 			case v.Held != nil:
 				c.w.counts["held"]++
 				c.holds[request] = &checkedHold{v.Ref.Key, shard, request}
-			case !v.Duplicate:
+			case v.Duplicate:
+			case v.Effect == typesv1.Effect_EFFECT_OUT_OF_ORDER:
+				c.dropped(request, cmd.GetStep(), v)
+			default:
 				c.step(shard, index, request, v)
 			}
 			c.freed(shard, index, v.Released()[len(before):])
@@ -205,6 +211,9 @@ func (c *checks) step(shard uint32, index uint64, request string, v *fsm.StepRes
 	}
 	if first := c.requests[request]; first != nil {
 		c.w.fail("the request %s was applied as %v and again as %v (I2)", request, first.ref, v.Ref)
+	}
+	if c.drops[request] {
+		c.w.fail("the request %s was dropped, and is applied as %v (I2)", request, v.Ref)
 	}
 	if own := c.catalog.ShardOf(int(ring.SlotOf(v.Ref.Key.Namespace, v.Ref.Key.ID))); own != shard {
 		c.w.fail("%v is applied in shard %d and belongs to shard %d (I9)", v.Ref, shard, own)

@@ -260,6 +260,10 @@ func (c *clients) send(wr *write) {
 		c.waits(wr)
 		return
 	}
+	if a.step.GetEffect() == typesv1.Effect_EFFECT_OUT_OF_ORDER {
+		c.wasDropped(wr)
+		return
+	}
 	c.answered(wr, shard, floor, a)
 }
 

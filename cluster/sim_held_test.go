@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -78,10 +79,39 @@ func (c *checks) freed(shard uint32, index uint64, refs []fsm.StepRef) {
 	}
 }
 
-// holdsAtRest checks that every step that was held is in its instance, is reported as lost or as out of order, or
+// dropped checks a step that arrived too late: a learned model gives it no place. The step must have an event time, must belong
+// before a step that is stored, and must leave its instance as it was (I1, I2, I3).
+func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
+	c.w.counts["dropped"]++
+	run := c.runs[runKey{v.Ref.Key, v.Ref.Incarnation}]
+	switch {
+	case c.drops[request], c.requests[request] != nil:
+		c.w.fail("the request %s was applied, and is dropped later (I2)", request)
+	case run == nil || run.ended:
+		c.w.fail("the request %s is dropped, and its instance does not live (I1)", request)
+	case cmd.GetEventTime() == 0 || run.last.ref.Seq == 1:
+		c.w.fail("the request %s is dropped, and cannot be late (I1)", request)
+	case v.Ref != run.last.ref || v.State != run.last.to:
+		c.w.fail("the dropped request %s leaves %v in %q, which was %v in %q (I3)", request, v.Ref, v.State, run.last.ref, run.last.to)
+	}
+	c.drops[request] = true
+}
+
+// wasDropped checks the answer that a step is dropped: on its arrival or at the end of its hold, and for good (I1, I2).
+func (c *clients) wasDropped(wr *write) {
+	check := c.w.check
+	if s := check.requests[wr.request]; s != nil {
+		c.w.fail("%s (%s) was acknowledged as dropped, and is %v (I2)", wr.what, wr.request, s.ref)
+	}
+	if !check.drops[wr.request] && check.holds[wr.request] == nil {
+		c.w.fail("%s (%s) was acknowledged as dropped, and is not in the log (I1)", wr.what, wr.request)
+	}
+}
+
+// holdsAtRest checks that every step that was held or dropped is in its instance, is reported as lost or as out of order, or
 // still waits. No step may wait longer than simHold after its time.
 func (c *checks) holdsAtRest() {
-	missing, lost := 0, 0
+	missing, lost := len(c.drops), 0
 	for _, h := range c.holds {
 		if c.requests[h.request] == nil {
 			missing++
@@ -106,6 +136,6 @@ func (c *checks) holdsAtRest() {
 		}
 	}
 	if missing > lost {
-		c.w.fail("%d steps that were held are neither in an instance nor reported as lost, which %d are (I1)", missing, lost)
+		c.w.fail("%d steps that were held or dropped are neither in an instance nor reported as lost, which %d are (I1)", missing, lost)
 	}
 }
