@@ -189,7 +189,8 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		in.worst = worst
 	}
 	next.setEarlier(from.endEra(rec))
-	next.spec, in.spec, in.trail, in.saved = to.key, to.key, nil, nil
+	next.spec, in.spec, in.trail = to.key, to.key, nil
+	in.saved = savedAcross(from, to, in.saved)
 	if old.trail != nil && to.frontiers != nil && !s.looksUp(to) {
 		in.trail = s.followHistory(to, in, false)
 		s.migrationWork += in.history.len()

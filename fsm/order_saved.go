@@ -3,8 +3,11 @@ package fsm
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // A replay begins at a saved state, or else before the first step. So a short instance saves nothing.
@@ -71,6 +74,30 @@ func (in *instance) saveIfDue(p *specState, seq uint64) {
 		Seq: seq, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
 		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations,
 	})
+}
+
+// savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
+// rules are the same. They lose their run, as the instance does.
+func savedAcross(from, to *specState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+	if len(saved) == 0 || !proto.Equal(ruleParts(from.definition), ruleParts(to.definition)) {
+		return nil
+	}
+	for _, old := range saved {
+		if !to.table().HasState(old.State) {
+			continue
+		}
+		state := proto.CloneOf(old)
+		state.Frontier, state.FrontierAnywhere, state.FrontierFrom, state.RunViolations = nil, false, 0, nil
+		kept = append(kept, state)
+	}
+	return kept
+}
+
+// ruleParts returns the parts of a specification on which the state of its rules depends.
+func ruleParts(s *typesv1.Specification) *typesv1.Specification {
+	return &typesv1.Specification{
+		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
+	}
 }
 
 // passable reports whether a replay can begin before a step.
