@@ -64,10 +64,25 @@ func (r *readiness) ask(ctx context.Context, c *client.Client, id string) {
 	r.times[shard] = append(r.times[shard], time.Now())
 }
 
+// enoughReady is how often a shard must have been ready before one of its reports can count as late.
+const enoughReady = int(lateness / readinessPace)
+
+// awaitEnough lets a short round go on until its reports can count as late.
+func (r *readiness) awaitEnough() {
+	enough := func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return len(r.times[1]) >= enoughReady
+	}
+	for deadline := time.Now().Add(recovery); !enough() && time.Now().Before(deadline); {
+		wait(readinessPace)
+	}
+}
+
 // result returns the times at which each shard was ready, in order. The probes must have ended.
 func (r *readiness) result(t *testing.T) map[uint32][]time.Time {
 	t.Helper()
-	if n := len(r.times[1]); n < int(lateness/readinessPace) {
+	if n := len(r.times[1]); n < enoughReady {
 		t.Errorf("shard 1 was ready only %d times, so no report could count as late; the last error: %v", n, r.err)
 	}
 	return r.times

@@ -301,6 +301,7 @@ func (s *splitting) finish() {
 	s.probe.await(t, time.Now(), recovery, "the splits are done")
 	s.timers.stopAdding()
 	s.load.end()
+	s.ready.awaitEnough()
 	s.probe.end()
 	v := s.check()
 	s.note("%+v; %d deadlines passed in another shard than they were set in", v.Counts, s.timers.moved)
