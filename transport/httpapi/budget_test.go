@@ -41,6 +41,8 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 						if err != nil {
 							t.Fatal(err)
 						}
+						// A deadline of bufconn may still fire after it was removed, and would fail the next request on its connection.
+						defer h.client.CloseIdleConnections()
 						defer resp.Body.Close()
 						_, _ = io.Copy(io.Discard, resp.Body)
 						return resp.StatusCode
