@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -122,7 +123,7 @@ func (c *checks) holdsAtRest() {
 		lost += len(page.Reports)
 		entries, _ := c.shard(id).Ledger(c.w.clients.keys[0].Namespace, "")
 		for _, e := range entries { // only the steps that follow others have event times
-			if why, dropped := e.Dropped(); dropped && why == typesv1.Effect_EFFECT_OUT_OF_ORDER {
+			if why, dropped := e.Dropped(); dropped && why == ledger.TooLate {
 				lost += int(e.Count)
 			}
 		}
