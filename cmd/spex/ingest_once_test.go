@@ -45,8 +45,8 @@ func TestIngestedRecordsCountOnce(t *testing.T) {
 		"edited events":   editedEventsSession,
 		"mended":          func(s session) { mendedSession(s, "") },
 		"mended versions": asArrived(func(s session) { mendedSession(s, ", position: e.v, event_id: e.v") }),
-		"kept":            keptSession, "older": olderSession, "clocks": asArrived(clocksSession), "overtaken": asArrived(overtakenSession),
-		"placed versions": placedVersionsSession, "placed times": placedTimesSession,
+		"kept":            keptSession, "older": asArrived(olderSession), "clocks": asArrived(clocksSession), "overtaken": asArrived(overtakenSession),
+		"placed versions": placedVersionsSession, "placed times": placedTimesSession, "newest first": newestFirstSession,
 		"merged": mergedSession, "lost update": lostUpdateSession, "misread": misreadSession,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,6 +150,13 @@ func olderSession(s session) {
 	s.says("instance get a", 0, "state closed")
 	s.bills("", everyBill, "a charge 50 1", "a credit 1 6999", "a close 0 7000")
 	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 3 (2 taken, 1 began)", "!dropped", "!gap")
+}
+
+// The record that begins the instance replaces the adoption, so all records take their place.
+func newestFirstSession(s session) {
+	s.bills("", everyBill, "a close 0 7000", "a credit 1 6999", "a charge 50 1")
+	s.says("ingest m.yaml --fail-on-deviation", 0, "No deviations in 4 steps", "!dropped")
+	s.says("instance get a", 0, "state closed")
 }
 
 func clocksSession(s session) {
