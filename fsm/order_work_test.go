@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // parcelStep returns a step of testdata/observe/parcel.yaml that happened at a time.
@@ -48,7 +48,7 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if placed := late.Place == v.Seq-uint64(c.back); placed != c.placed || v.Conformance != "ok" || v.State != "shipped" {
 			t.Errorf("%+v: the step %d has the place %d, and the instance is %s in %s", c, v.Seq, late.Place, v.Conformance, v.State)
 		}
-		if unchecked := len(entries) == 1 && entries[0].Reason == int32(typesv1.Effect_EFFECT_OUT_OF_ORDER); unchecked == c.placed {
+		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
 			t.Errorf("%+v: the ledger has %v", c, entries)
 		}
 		if saved := s.record(v.Key).live.saved; len(saved) > 1+MaxReplayed/maxSavedApart {
