@@ -117,8 +117,7 @@ func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
 		for range 21 {
 			costs = append(costs, allocated.By(func() { n.send(0, 1, tick(id)) }))
 		}
-		slices.Sort(costs)
-		return costs[len(costs)/2]
+		return slices.Min(costs) // the race detector empties pools at random, which adds several times the cost of a step
 	}
 	if long, short := cost("long"), cost("short"); long > 3*short {
 		t.Errorf("a step allocates %d bytes for the long instance, and %d for the short one", long, short)
