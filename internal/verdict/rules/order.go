@@ -67,8 +67,11 @@ func (s *Set) Differ(action string, a, b Data) bool {
 	}
 	for field, text := range a.All() {
 		kind, declared := s.types[field]
+		if !declared || kind == typesv1.DataType_DATA_TYPE_TIME {
+			continue
+		}
 		other, told := b.get(field)
-		if !declared || !told || other == text || kind == typesv1.DataType_DATA_TYPE_TIME {
+		if !told || other == text {
 			continue
 		}
 		v, valid := parse(kind, text)
