@@ -13,7 +13,7 @@ func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (
 	for _, k := range [...]struct{ kind, text string }{
 		{OutOfOrder, "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'."},
 		{TooLate, "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time."},
-		{DataDiffers, "A service and a source have told of %s with different data. Spex has checked only the source's values: let both send the same."},
+		{DataDiffers, "A service and a source have told of %s with different data. Spex has checked the values of only one of them: let both send the same."},
 		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
 		{MaybeRepeated, "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table."},
 		{NeverBegun, "Ingest has skipped %s of instances that no source has begun or adopted: give the mapping a state, or begins."},
