@@ -68,6 +68,8 @@ func TestPostgresQueue(t *testing.T) {
 	planted := map[string]bool{}
 	// traffic returns when Spex is to get new jobs, illegal changes, and some work of the workers.
 	traffic := func() {
+		// The count begins before the new jobs do, since the workers may finish them all while the test plants its changes.
+		from := d.sql("select max(n) + 30 from truth")[0][0]
 		d.sql("insert into job (state) select 'created' from generate_series(1, 30)")
 		d.sql("begin; update job set state = 'retry' where state = 'completed'; rollback")
 		for _, change := range [][2]string{{"completed", "active"}, {"created", "completed"}, {"completed", "created"}} {
@@ -75,7 +77,6 @@ func TestPostgresQueue(t *testing.T) {
 				planted[row[0]] = true
 			}
 		}
-		from := d.sql("select max(n) from truth")[0][0]
 		d.await("the workers", func() bool { return len(d.sql("select 1 from truth where n > %s + 40 limit 1", from)) == 1 })
 	}
 	node := d.spex.nodes[0]
