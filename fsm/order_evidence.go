@@ -88,7 +88,7 @@ func mayMove(c *statev1.Step) bool {
 	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
 		return false
 	}
-	return !fromLog(c) && c.GetBehind() == "" && o.GetPast() == nil && !alone(c)
+	return !fromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !alone(c)
 }
 
 // evidenceOf returns the evidence of a request for a step at the time now.

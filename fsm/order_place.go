@@ -48,7 +48,8 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		req.evidence = evidence{}
 		return res, false
 	}
-	if moves {
+	replays := moves && !s.changesRules(p, in, c.GetObservation().GetPast()) // a replay would not know of the change
+	if replays {
 		if res, done = s.joinTwin(rec, p, c, req); done {
 			return res, true
 		}
@@ -70,7 +71,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	if reach.suspect {
 		req.editRare().ToleranceNanos = maxTime
 	}
-	if moves {
+	if replays {
 		if res, done = s.insertStep(rec, p, c, req, reach.lowest); done {
 			return res, true
 		}

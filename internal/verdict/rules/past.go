@@ -65,6 +65,17 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	return c.result()
 }
 
+// Awaits reports whether a past is open that will give all totals of some actions.
+func (s *Set) Awaits(state *statev1.RuleState, actions []string) bool {
+	for _, action := range actions {
+		counting, totals := s.counting(action), totalsOf(state, action)
+		if counting != 0 && (!totals.GetWhole() || counting&^totals.GetFilling() != 0) {
+			return false
+		}
+	}
+	return true
+}
+
 // at makes a step of the past the one that expressions read.
 func (c *check) at(row *statev1.PastRow) {
 	c.Action, c.Data, c.EventTime = row.Action, Data(row.Data), row.EventTime
