@@ -14,6 +14,7 @@ func InitCommand(r *spexv1.InitInstanceRequest, version uint64, refused string) 
 	return &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{
 		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Spec: r.GetSpec(), SpecVersion: version, Refused: refused,
 		InitialState: r.GetInitialState(), Meta: r.GetMeta(), RequestId: r.GetRequestId(), EventTime: UnixNanos(r.GetEventTime()), EventClock: r.GetEventClock(),
+		DoubtMillis: r.GetDoubtMillis(),
 	}}}
 }
 

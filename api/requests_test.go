@@ -180,7 +180,7 @@ func apiRules() map[string]requestRules {
 			func(m proto.Message) error { return CheckInit(m.(*spexv1.InitInstanceRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "spec": specNames, "spec_version": nil, "id": ids,
 				"initial_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...), "meta": fieldMaps(64, 8<<10),
-				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil, "event_clock": nil},
+				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil, "event_clock": nil, "doubt_millis": nil},
 		},
 		"Transition": {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s"},
@@ -190,7 +190,7 @@ func apiRules() map[string]requestRules {
 				"adopt": needsSpec, "begins": needsSpec, "snapshot": needsSpec, "resync": needsSpec, "skip_unknown": {{"set", true, fine}}, "forget": {{"set", true, fine}},
 				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
-				"data": fieldMaps(16, 1<<10), "quiet_until": times,
+				"data": fieldMaps(16, 1<<10), "quiet_until": times, "doubt_millis": nil,
 				"past": {{"without a position", &typesv1.Past{More: true}, invalid}}, "once": {{"without a position", &typesv1.Once{Key: 1}, invalid}},
 				"links": {{"without a position", []string{"a"}, invalid}}},
 		},

@@ -26,10 +26,14 @@ func needsRules(c fsm.Cluster, what string) error {
 	return feature.Refusal(what+". That needs", fsm.LevelRules, c.FeatureLevel, feature.UpgradeAll)
 }
 
-// CheckClock refuses an instance with an event clock if the feature level of the cluster is too low.
+// CheckClock refuses an instance with an event clock if the feature level of the cluster is too low. Like CheckStep, it clears
+// doubt_millis below feature.Order.
 func CheckClock(c fsm.Cluster, r *spexv1.InitInstanceRequest) error {
 	if r.GetEventClock() && c.FeatureLevel < fsm.LevelRules {
 		return needsRules(c, "the request has event_clock")
+	}
+	if c.FeatureLevel < feature.Order {
+		r.DoubtMillis = 0
 	}
 	return nil
 }

@@ -95,8 +95,9 @@
 //     steps can be derived again.
 //   - A step in order looks at the latest step alone. A late one goes into a draft of the instance, which the one judge replays from a
 //     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn.
-//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only two
-//     kinds are tried: within a transaction, and the order of arrival within the tolerance. Searching until the steps fit would hide faults.
+//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only three
+//     kinds are tried: within a transaction, with the clocks that are in doubt corrected, and the order of arrival within the tolerance.
+//     Searching until the steps fit would hide faults.
 //   - A replay lets no deadline pass that the timers have not reported. They alone know the watermarks.
 //   - A replay crosses a migration only if the new version finds in the earlier steps what the old one did. It never crosses what is
 //     no step, such as a past.

@@ -259,7 +259,7 @@ func (a *adopter) compareTimeouts(seq uint64) {
 		return
 	}
 	st := a.now.history.at(seq)
-	due := func(st *step) int64 { return min(cmp.Or(st.eventTime, st.time), st.time) + a.p.rules.timeout }
+	due := func(st *step) int64 { return min(cmp.Or(st.eventTime, st.time)+st.doubt(), st.time) + a.p.rules.timeout }
 	if a.was.history.has(seq) && a.was.history.at(seq).idled() {
 		old := a.was.history.at(seq)
 		if st.idled() && st.t.To == old.t.To {

@@ -52,7 +52,7 @@ const (
 	barrier
 	// choiceBit is the lowest bit of an timeline.Choice.
 	choiceBit
-	choiceMask = choiceBit * evidenceFlags(timeline.AsArrived|timeline.First|timeline.Last)
+	choiceMask = choiceBit * evidenceFlags(timeline.AsArrived|timeline.First|timeline.Last|timeline.Later)
 )
 
 func (e *evidence) is(f evidenceFlags) bool { return e.flags&f != 0 }
@@ -116,10 +116,11 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 		e.database = max(uint16(reading.GetDatabase()^reading.GetDatabase()>>16), 1)
 	}
 	ownCommit := commit != 0 && commit != req.eventTime
-	if !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now {
+	usual := !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now
+	if usual && c.GetDoubtMillis() == 0 {
 		return e
 	}
-	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived}
+	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived, DoubtMillis: c.GetDoubtMillis()}
 	if ownCommit {
 		e.rare.CommitTime = commit
 	}
@@ -161,6 +162,7 @@ func (st *step) when(seq uint64, tolerance int64) timeline.Step {
 	s.NotAfter = min(s.Time, arrived)
 	if r := st.rare; r != nil {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
+		s.Doubt = st.doubt()
 		s.Versioned, s.Version = st.is(hasVersion), [2]uint64{r.Major, r.Minor}
 	}
 	return s

@@ -293,11 +293,12 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 	if !s.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
 		return nil
 	}
-	if !(faulty && in.hasLateStep()) && !p.faultyMoment(in) {
+	lowest := in.firstThatMayFollow()
+	if lowest == in.seq && !(faulty && in.hasLateStep()) && !p.faultyMoment(in) {
 		return nil
 	}
 	draft := *in
-	v := s.revise(rec, p, &draft, in.seq)
+	v := s.revise(rec, p, &draft, lowest)
 	if v == nil || v.refused != nil || v.sameOrder() {
 		return nil
 	}

@@ -196,7 +196,7 @@ func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *stat
 		} else {
 			in.setAside(e.seq, place, kept)
 		}
-		in.orderUnknown = in.orderUnknown || kept.asArrived()
+		in.orderUnknown = in.orderUnknown || kept.againstTimes()
 	}
 	return r
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
-// beginning of the scenario, and `db=1` makes it the time of a commit in that database.
+// beginning of the scenario, and `db=1` makes it the time of a commit in that database. `doubt=20s` is the doubt about the time.
 func TestOrderScenarios(t *testing.T) {
 	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
@@ -29,11 +29,15 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	if a.value("t") != "" {
 		at = base.Add(a.duration(a.value("t"))).UnixNano()
 	}
+	var doubt uint32
+	if a.value("doubt") != "" {
+		doubt = uint32(a.duration(a.value("doubt")).Milliseconds())
+	}
 	if init := cmd.GetInitInstance(); init != nil {
-		init.EventTime = at
+		init.EventTime, init.DoubtMillis = at, doubt
 	}
 	if step := cmd.GetStep(); step != nil {
-		step.EventTime = at
+		step.EventTime, step.DoubtMillis = at, doubt
 	}
 	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
 		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}

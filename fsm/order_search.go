@@ -44,6 +44,7 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 		return nil
 	}
 	o.tryMoments()
+	o.tryDoubts()
 	o.tryClocks()
 	return &o.revision
 }
@@ -90,7 +91,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	o.steps = make([]timeline.Step, len(o.events))
 	for i, e := range o.events {
 		o.steps[i] = draft.history.at(e.seq).when(e.seq, p.rules.tolerance)
-		o.steps[i].Choice &^= timeline.AsArrived
+		o.steps[i].Choice &^= timeline.AsArrived | timeline.Later
 	}
 	o.byTime = timeline.Arrange(o.steps)
 	o.best = o.replay(o.steps, o.byTime)

@@ -84,6 +84,7 @@ func (p *specState) twinOf(in *instance, next *step) (twin uint64) {
 			continue
 		}
 		apart := max(st.happened()-at, at-st.happened())
+		apart = lessDoubt(apart, st, next)
 		if st.is(toldTwice) || st.bridges() || st.is(ofSource) == next.is(ofSource) || apart < 0 || apart > nearest {
 			continue
 		}
@@ -128,6 +129,7 @@ func joined(stored, next *step, seq uint64) step {
 	st.mark(namedState, st.t.To != "")
 	rare := st.editRare()
 	rare.CommitTime, rare.Major, rare.Minor = record.rare.GetCommitTime(), record.rare.GetMajor(), record.rare.GetMinor()
+	rare.DoubtMillis = record.rare.GetDoubtMillis()
 	rare.Causes = slices.Concat(stored.rare.GetCauses(), next.rare.GetCauses())
 	if record == next {
 		rare.JoinedAfter = seq

@@ -121,7 +121,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 }
 
 // late reports whether a step arrived after one that is taken to have happened later.
-func (st *step) late() bool { return st.is(arrivedLate) && !st.asArrived() }
+func (st *step) late() bool { return st.is(arrivedLate) && !st.againstTimes() }
 
 // InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
 // If the history has dropped a step that happened after a kept one, the list begins after the dropped step.

@@ -126,7 +126,7 @@ const (
 	MemosApart = 10
 	// ResetTime: a shard knows the time of the newest request that it has forgotten, and a restore can set the time of the logs back.
 	ResetTime = 10
-	// Order: a late step takes its place, and the steps after it are judged again.
+	// Order: a late step takes its place, and the steps after it are judged again. A step can say how far its event time is in doubt.
 	Order = 10
 	// AwaitSources: a shard holds the record of an unknown instance, instead of skipping it, while another source is behind.
 	AwaitSources = 10

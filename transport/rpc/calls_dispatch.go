@@ -24,7 +24,7 @@ func (t *callStream) begin(data []byte) error {
 	arrived := t.api.opts.Now()
 	t.api.crowd.arrived(t, arrived)
 	room := t.room
-	var correction time.Duration
+	var correction clockCorrection
 	if sent := frames.Number(data, fieldSentAt); sent != 0 {
 		correction = t.api.correction(t.ctx, time.Unix(0, int64(sent)))
 	}
@@ -125,7 +125,7 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 }
 
 // callInTurn has a worker answer a call. While other streams are busy too, the call waits for its turn.
-func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction time.Duration) {
+func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction clockCorrection) {
 	room := t.room
 	room.enter()
 	call := func() {
@@ -145,7 +145,7 @@ func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction ti
 }
 
 // dispatch has the method of the same name answer a call.
-func (t *callStream) dispatch(f frames.Frame, correction time.Duration) (field protowire.Number, answer proto.Message, err error) {
+func (t *callStream) dispatch(f frames.Frame, correction clockCorrection) (field protowire.Number, answer proto.Message, err error) {
 	switch f.Field {
 	case callInit:
 		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f.Message, correction, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
@@ -163,7 +163,7 @@ func (t *callStream) dispatch(f frames.Frame, correction time.Duration) (field p
 
 // callMethod decodes a request, and calls a method with the same deadline, checks and metrics as for
 // a call outside of a stream.
-func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, correction time.Duration, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
+func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, correction clockCorrection, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
 	if err := decodeCall(data, req); err != nil {
 		return resp, err
 	}

@@ -36,13 +36,25 @@ func (s *apiServer) correctByHeader(ctx context.Context, req any) error {
 	return nil
 }
 
-// correction returns what must be added to the times of a request that has just arrived, and was sent at a time by its caller's clock.
-func (s *apiServer) correction(ctx context.Context, sent time.Time) time.Duration {
+// clockCorrection is what the time of sending tells about the other times of a request.
+type clockCorrection struct {
+	// by must be added to them.
+	by time.Duration
+	// doubtMillis is by how much they may be too early even then: the request was slow, or the clock is behind.
+	doubtMillis uint32
+}
+
+// correction returns the correction for a request that has just arrived, and was sent at a time by its caller's clock.
+func (s *apiServer) correction(ctx context.Context, sent time.Time) (c clockCorrection) {
 	now, known := s.opts.ClusterTime()
 	if !known {
-		return 0
+		return c
 	}
-	return s.clocks.Correction(clockOwner(ctx), sent, now)
+	c.by = s.clocks.Correction(clockOwner(ctx), sent, now)
+	if unexplained := now.Sub(sent) - c.by; unexplained > protocol.WrongClock {
+		c.doubtMillis = uint32(unexplained.Milliseconds()) // a lag of over 30 minutes is always corrected
+	}
+	return c
 }
 
 func clockOwner(ctx context.Context) clocks.Caller {
@@ -50,27 +62,32 @@ func clockOwner(ctx context.Context) clocks.Caller {
 	return clocks.Caller{Principal: callctx.Principal(ctx), Host: host}
 }
 
-// correctTimes adds a correction to the times of the steps in a request.
-func correctTimes(req any, by time.Duration) {
-	if by == 0 {
+// correctTimes applies a correction to the steps in a request.
+func correctTimes(req any, c clockCorrection) {
+	if c == (clockCorrection{}) {
 		return
 	}
 	switch r := req.(type) {
 	case *spexv1.InitInstanceRequest:
-		r.EventTime = moved(r.EventTime, by)
+		r.EventTime = moved(r.EventTime, c.by)
+		r.DoubtMillis = max(r.DoubtMillis, c.doubtMillis)
 	case *spexv1.TransitionRequest:
 		if r != nil {
-			r.EventTime, r.QuietUntil = moved(r.EventTime, by), moved(r.QuietUntil, by)
+			r.EventTime, r.QuietUntil = moved(r.EventTime, c.by), moved(r.QuietUntil, c.by)
+			r.DoubtMillis = max(r.DoubtMillis, c.doubtMillis)
 		}
 	case *spexv1.TransitionBatchRequest:
 		for _, step := range r.Transitions {
-			correctTimes(step, by)
+			correctTimes(step, c)
 		}
 	}
 }
 
 // moved leaves what is no time to the checks of the request. These take the Unix epoch for none.
 func moved(t *timestamppb.Timestamp, by time.Duration) *timestamppb.Timestamp {
+	if by == 0 {
+		return t
+	}
 	if !t.IsValid() || t.Seconds == 0 && t.Nanos == 0 {
 		return t
 	}

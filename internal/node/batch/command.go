@@ -25,7 +25,7 @@ func (m *Command) Of(r *spexv1.TransitionRequest, specs []string) *statev1.Comma
 	m.step = statev1.Step{
 		Key: &m.key, Action: r.GetAction(), ToState: r.GetToState(),
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
-		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()),
+		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()), DoubtMillis: r.GetDoubtMillis(),
 	}
 	if protocol.Observed(r) {
 		observe(&m.step, &m.observation, r)

@@ -112,6 +112,8 @@ type Step struct {
 	From, Action, To string
 	// Now is the time of the log. Arrived is earlier for a step that was held. EventTime is 0 if the caller gave none.
 	Now, Arrived, EventTime int64
+	// Doubt is how long after EventTime the step may have happened. The deadlines that it opens count from then.
+	Doubt int64
 	Data                    Data
 	Meta                    Data
 	// MissingCauses has the requests that the step waited for in vain.

@@ -25,7 +25,7 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	}
 	return statev1.RuleDeadline{
 		Seq: st.Seq, Action: st.Action, Within: within.clamped(), Happened: happened,
-		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time())).clamped(),
+		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time()+st.Doubt)).clamped(),
 	}
 }
 
@@ -35,7 +35,7 @@ func (st *Step) clock(eventClock bool) int64 {
 	case eventClock:
 		return cmp.Or(st.EventTime, never)
 	case st.ByEvents && st.EventTime != 0:
-		return min(st.EventTime, st.Now)
+		return min(st.EventTime+st.Doubt, st.Now)
 	}
 	return st.Now
 }

@@ -21,6 +21,8 @@ type Step struct {
 	Time, NotAfter int64
 	// Tolerance is how far the clock of its sender may be behind the others.
 	Tolerance int64
+	// Doubt is how far that clock may be behind in addition, since the request of the step seemed old.
+	Doubt int64
 	// Choice departs from the order by time.
 	Choice Choice
 }
@@ -34,6 +36,8 @@ const (
 	// First and Last put a step at the beginning or at the end of its moment.
 	First
 	Last
+	// Later puts a step at the end of its Doubt.
+	Later
 )
 
 // Follows reports whether there is proof that a step happened after another one, whatever their times say. arrivedLater is set if
@@ -58,7 +62,7 @@ func (s *Step) SameMoment(o *Step) bool {
 // Near reports whether the clocks may be the only reason why a step has an earlier time than another one.
 func (s *Step) Near(o *Step) bool {
 	oneClock := s.Database != 0 && s.Database == o.Database
-	return !oneClock && o.NotAfter <= s.Time+s.Tolerance
+	return !oneClock && o.NotAfter <= s.Time+s.Doubt+s.Tolerance
 }
 
 // doubts reports whether only the clocks put a step before another one that arrived earlier.
@@ -109,6 +113,7 @@ func Doubtful(steps []Step) (list []int) {
 // Arrange returns the indexes of steps in the order in which they happened. The steps are in the order of arrival, which decides
 // ties. The work is quadratic in their number.
 func Arrange(steps []Step) []int {
+	steps = withLaterTimes(steps)
 	waits := func(i, k int) bool {
 		s, o := &steps[i], &steps[k]
 		return i != k && (s.Follows(o, i > k) || i > k && s.staysBehind(o))
@@ -145,6 +150,21 @@ func Arrange(steps []Step) []int {
 		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].inMoment() - steps[b].inMoment() })
 	}
 	return list
+}
+
+// withLaterTimes returns the steps with the times that the choice Later gives them. It does not change its argument.
+func withLaterTimes(steps []Step) []Step {
+	later := func(s Step) bool { return s.Choice&Later != 0 }
+	if !slices.ContainsFunc(steps, later) {
+		return steps
+	}
+	steps = slices.Clone(steps)
+	for i := range steps {
+		if s := &steps[i]; later(*s) {
+			s.Time, s.NotAfter, s.Doubt = s.Time+s.Doubt, s.NotAfter+s.Doubt, 0
+		}
+	}
+	return steps
 }
 
 func (s *Step) inMoment() int {

@@ -687,7 +687,9 @@ type InitInstanceRequest struct {
 	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. It needs feature level 7.
-	EventClock    bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	EventClock bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	// See TransitionRequest.
+	DoubtMillis   uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -790,6 +792,13 @@ func (x *InitInstanceRequest) GetEventClock() bool {
 		return x.EventClock
 	}
 	return false
+}
+
+func (x *InitInstanceRequest) GetDoubtMillis() uint32 {
+	if x != nil {
+		return x.DoubtMillis
+	}
+	return 0
 }
 
 type MockInstanceRequest struct {
@@ -922,6 +931,9 @@ type TransitionRequest struct {
 	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
 	QuietUntil *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
+	// The step may have happened up to this many milliseconds after event_time. A node sets it if the request seems old by spex-sent-at,
+	// since the sender's clock may be behind. Below feature level 10 it has no effect.
+	DoubtMillis uint32 `protobuf:"varint,502,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	// The state that the step came from. If the instance is in another, Spex first stores a forbidden step __missed__ to
 	// from_state, and the response has the judgement of that one. This field and all below need feature level 7.
 	FromState string `protobuf:"bytes,600,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
@@ -1078,6 +1090,13 @@ func (x *TransitionRequest) GetQuietUntil() *timestamppb.Timestamp {
 		return x.QuietUntil
 	}
 	return nil
+}
+
+func (x *TransitionRequest) GetDoubtMillis() uint32 {
+	if x != nil {
+		return x.DoubtMillis
+	}
+	return 0
 }
 
 func (x *TransitionRequest) GetFromState() string {
@@ -11015,7 +11034,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1b\n" +
 	"\tage_nanos\x18\x03 \x01(\x03R\bageNanos\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xbc\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xe0\x03\n" +
 	"\x13InitInstanceRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -11029,7 +11048,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"event_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12*\n" +
 	"\x11min_catalog_index\x18\t \x01(\x04R\x0fminCatalogIndex\x12 \n" +
 	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
-	"eventClock\x1a7\n" +
+	"eventClock\x12\"\n" +
+	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x02\n" +
@@ -11045,7 +11065,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\t\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -11060,7 +11080,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05after\x18\xb4\x01 \x03(\tR\x05after\x129\n" +
 	"\x04data\x18\xf4\x03 \x03(\v2$.spex.v1.TransitionRequest.DataEntryR\x04data\x12<\n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"quietUntil\x12\x1e\n" +
+	"quietUntil\x12\"\n" +
+	"\fdoubt_millis\x18\xf6\x03 \x01(\rR\vdoubtMillis\x12\x1e\n" +
 	"\n" +
 	"from_state\x18\xd8\x04 \x01(\tR\tfromState\x124\n" +
 	"\bposition\x18\xd9\x04 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x13\n" +

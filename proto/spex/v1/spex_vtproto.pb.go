@@ -247,6 +247,13 @@ func (m *TransitionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc2
 	}
+	if m.DoubtMillis != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DoubtMillis))
+		i--
+		dAtA[i] = 0x1f
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.QuietUntil != nil {
 		size, err := (*timestamppb.Timestamp)(m.QuietUntil).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -1310,6 +1317,9 @@ func (m *TransitionRequest) SizeVT() (n int) {
 		l = (*timestamppb.Timestamp)(m.QuietUntil).SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.DoubtMillis != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.DoubtMillis))
+	}
 	l = len(m.FromState)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
@@ -2200,6 +2210,25 @@ func (m *TransitionRequest) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 502:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DoubtMillis", wireType)
+			}
+			m.DoubtMillis = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DoubtMillis |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		case 600:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field FromState", wireType)

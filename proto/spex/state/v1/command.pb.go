@@ -2119,8 +2119,10 @@ type InitInstance struct {
 	EventTime int64 `protobuf:"varint,7,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// Why the catalog allows no new instance of this version; empty if it allows one.
 	// A request that was already applied gets its first response in either case.
-	Refused       string `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
-	EventClock    bool   `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	Refused    string `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
+	EventClock bool   `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	// See spex.v1.TransitionRequest. From feature level 10 on.
+	DoubtMillis   uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2218,6 +2220,13 @@ func (x *InitInstance) GetEventClock() bool {
 	return false
 }
 
+func (x *InitInstance) GetDoubtMillis() uint32 {
+	if x != nil {
+		return x.DoubtMillis
+	}
+	return 0
+}
+
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Key       *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2242,6 +2251,8 @@ type Step struct {
 	Data string `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
 	// See spex.v1.TransitionRequest; unix nanoseconds, 0 means none.
 	QuietUntil int64 `protobuf:"varint,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
+	// See spex.v1.TransitionRequest. From feature level 10 on.
+	DoubtMillis uint32 `protobuf:"varint,502,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	// Unset for a step that has an action and none of the fields of an Observation.
 	Observation   *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2365,6 +2376,13 @@ func (x *Step) GetData() string {
 func (x *Step) GetQuietUntil() int64 {
 	if x != nil {
 		return x.QuietUntil
+	}
+	return 0
+}
+
+func (x *Step) GetDoubtMillis() uint32 {
+	if x != nil {
+		return x.DoubtMillis
 	}
 	return 0
 }
@@ -6986,7 +7004,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06source\"3\n" +
 	"\x03Key\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xfe\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xa2\x03\n" +
 	"\fInitInstance\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -6999,10 +7017,11 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"event_time\x18\a \x01(\x03R\teventTime\x12\x18\n" +
 	"\arefused\x18\b \x01(\tR\arefused\x12 \n" +
 	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
-	"eventClock\x1a7\n" +
+	"eventClock\x12\"\n" +
+	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc1\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\x03\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -7020,7 +7039,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"behindHash\x12\x13\n" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
-	"quietUntil\x12=\n" +
+	"quietUntil\x12\"\n" +
+	"\fdoubt_millis\x18\xf6\x03 \x01(\rR\vdoubtMillis\x12=\n" +
 	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xb9\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +

@@ -109,6 +109,13 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc2
 	}
+	if m.DoubtMillis != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DoubtMillis))
+		i--
+		dAtA[i] = 0x1f
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.QuietUntil != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.QuietUntil))
 		i--
@@ -689,6 +696,9 @@ func (m *Step) SizeVT() (n int) {
 	}
 	if m.QuietUntil != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.QuietUntil))
+	}
+	if m.DoubtMillis != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.DoubtMillis))
 	}
 	if m.Observation != nil {
 		l = m.Observation.SizeVT()
@@ -1360,6 +1370,25 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.QuietUntil |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 502:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DoubtMillis", wireType)
+			}
+			m.DoubtMillis = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DoubtMillis |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -1569,6 +1569,11 @@ func (m *RareEvidence) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DoubtMillis != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DoubtMillis))
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.FirstTransition != nil {
 		size, err := m.FirstTransition.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -2990,6 +2995,9 @@ func (m *RareEvidence) SizeVT() (n int) {
 	if m.FirstTransition != nil {
 		l = m.FirstTransition.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.DoubtMillis != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DoubtMillis))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7610,6 +7618,25 @@ func (m *RareEvidence) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DoubtMillis", wireType)
+			}
+			m.DoubtMillis = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DoubtMillis |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
