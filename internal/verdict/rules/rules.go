@@ -114,8 +114,8 @@ type Step struct {
 	Now, Arrived, EventTime int64
 	// Doubt is how long after EventTime the step may have happened. The deadlines that it opens count from then.
 	Doubt int64
-	Data                    Data
-	Meta                    Data
+	Data  Data
+	Meta  Data
 	// MissingCauses has the requests that the step waited for in vain.
 	MissingCauses []string
 	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.

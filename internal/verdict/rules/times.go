@@ -25,7 +25,7 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	}
 	return statev1.RuleDeadline{
 		Seq: st.Seq, Action: st.Action, Within: within.clamped(), Happened: happened,
-		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time()+st.Doubt)).clamped(),
+		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time() + st.Doubt)).clamped(),
 	}
 }
 
