@@ -259,7 +259,9 @@ func (a *adopter) compareTimeouts(seq uint64) {
 		return
 	}
 	st := a.now.history.at(seq)
-	due := func(st *step) int64 { return min(cmp.Or(st.eventTime, st.time)+st.doubt(), st.time) + a.p.rules.timeout }
+	due := func(st *step) int64 {
+		return min(cmp.Or(st.eventTime, st.time)+st.doubt(), st.time) + a.p.rules.timeout
+	}
 	if a.was.history.has(seq) && a.was.history.at(seq).idled() {
 		old := a.was.history.at(seq)
 		if st.idled() && st.t.To == old.t.To {
@@ -305,6 +307,7 @@ func (a *adopter) noteRevision(seq uint64) {
 	switch {
 	case rare.RevisedTime == 0:
 		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = a.entry.now, outcome(old), transitionProto(*old.t)
+		rare.FirstBrokenRules = old.findings.Rules(rules.Broken)
 	case rare.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
 		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = 0, "", nil
 	default:

@@ -71,6 +71,9 @@ func tellStory(s *scenario, m *Shard, key Key) {
 				text += ", " + mark.text
 			}
 		}
+		if broken := st.Revision.GetBrokenRules(); len(broken) > 0 {
+			text += " by " + strings.Join(broken, " and ")
+		}
 		s.printf("  %d: %q --[%s]-> %q %s%s", seq, st.From, st.Action, st.State, st.Conformance, text)
 	}
 }

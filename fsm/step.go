@@ -115,7 +115,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
 	if r := st.rare; r.GetRevisedTime() != 0 {
-		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition}
+		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
 	}
 	return s, true
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -23,16 +24,31 @@ const (
 
 // revisionJSON says what a step was before a late step changed its result.
 type revisionJSON struct {
-	Time        view.JSONTime       `json:"time"`        // when the result last changed
-	Conformance string              `json:"conformance"` // the conformance that the step had at first
-	Transition  view.TransitionJSON `json:"transition"`  // the transition that it had at first
+	Time        view.JSONTime       `json:"time"`         // when the result last changed
+	Conformance string              `json:"conformance"`  // the conformance that the step had at first
+	Transition  view.TransitionJSON `json:"transition"`   // the transition that it had at first
+	BrokenRules []string            `json:"broken_rules"` // the rules that it broke at first
 }
 
 func revisionToJSON(r *typesv1.Revision) *revisionJSON {
 	if r == nil {
 		return nil
 	}
-	return &revisionJSON{Time: view.TimeJSON(r.GetTime()), Conformance: r.GetConformance(), Transition: view.TransitionToJSON(r.GetTransition())}
+	return &revisionJSON{
+		Time: view.TimeJSON(r.GetTime()), Conformance: r.GetConformance(), Transition: view.TransitionToJSON(r.GetTransition()),
+		BrokenRules: append([]string{}, r.GetBrokenRules()...),
+	}
+}
+
+// atFirst says how the step was judged at first. A broken rule makes a step forbidden even if its transition is allowed.
+func (r *revisionJSON) atFirst() string {
+	switch len(r.BrokenRules) {
+	case 0:
+		return "was " + r.Conformance
+	case 1:
+		return "broke rule " + wording.List(r.BrokenRules, "and")
+	}
+	return "broke rules " + wording.List(r.BrokenRules, "and")
 }
 
 // sortByPlace puts steps into the order in which they happened.
@@ -49,7 +65,7 @@ func (s stepJSON) orderNotes() (notes []string) {
 		notes = append(notes, "told by a program and by a source")
 	}
 	if r := s.Revision; r != nil {
-		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: was %s as %s", cli.ShowSecond(r.Time.Time()), r.Conformance, r.Transition.Show()))
+		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: %s as %s", cli.ShowSecond(r.Time.Time()), r.atFirst(), r.Transition.Show()))
 	}
 	return notes
 }

@@ -21,3 +21,13 @@ func TestHistoryLeavesOutWhatIsSetAside(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestARevisedStepNamesTheRulesThatItBroke(t *testing.T) {
+	refund := &typesv1.Transition{From: "paid", Action: "refund", To: "paid"}
+	for want, broken := range map[string][]string{"was forbidden": nil, `broke rule "a"`: {"a"}, `broke rules "a" and "b"`: {"a", "b"}} {
+		step := stepToJSON(&spexv1.Step{Revision: &typesv1.Revision{Conformance: "forbidden", Transition: refund, BrokenRules: broken}})
+		if notes := step.orderNotes(); !strings.HasSuffix(notes[0], want+" as paid --[refund]-> paid") {
+			t.Errorf("got %q, want %s", notes, want)
+		}
+	}
+}

@@ -3652,6 +3652,7 @@ type RareEvidence struct {
 	RevisedTime      int64          `protobuf:"varint,9,opt,name=revised_time,json=revisedTime,proto3" json:"revised_time,omitempty"`
 	FirstConformance string         `protobuf:"bytes,10,opt,name=first_conformance,json=firstConformance,proto3" json:"first_conformance,omitempty"`
 	FirstTransition  *v1.Transition `protobuf:"bytes,11,opt,name=first_transition,json=firstTransition,proto3" json:"first_transition,omitempty"`
+	FirstBrokenRules []string       `protobuf:"bytes,13,rep,name=first_broken_rules,json=firstBrokenRules,proto3" json:"first_broken_rules,omitempty"`
 	// See spex.v1.TransitionRequest.
 	DoubtMillis   uint32 `protobuf:"varint,12,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3761,6 +3762,13 @@ func (x *RareEvidence) GetFirstConformance() string {
 func (x *RareEvidence) GetFirstTransition() *v1.Transition {
 	if x != nil {
 		return x.FirstTransition
+	}
+	return nil
+}
+
+func (x *RareEvidence) GetFirstBrokenRules() []string {
+	if x != nil {
+		return x.FirstBrokenRules
 	}
 	return nil
 }
@@ -5690,7 +5698,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06source\x18\xbd\x05 \x01(\aR\x06source\x12\x1b\n" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
-	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\"\xbe\x03\n" +
+	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\"\xec\x03\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -5705,7 +5713,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\frevised_time\x18\t \x01(\x03R\vrevisedTime\x12+\n" +
 	"\x11first_conformance\x18\n" +
 	" \x01(\tR\x10firstConformance\x12D\n" +
-	"\x10first_transition\x18\v \x01(\v2\x19.spex.types.v1.TransitionR\x0ffirstTransition\x12!\n" +
+	"\x10first_transition\x18\v \x01(\v2\x19.spex.types.v1.TransitionR\x0ffirstTransition\x12,\n" +
+	"\x12first_broken_rules\x18\r \x03(\tR\x10firstBrokenRules\x12!\n" +
 	"\fdoubt_millis\x18\f \x01(\rR\vdoubtMillis\"p\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +

@@ -1569,6 +1569,15 @@ func (m *RareEvidence) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.FirstBrokenRules) > 0 {
+		for iNdEx := len(m.FirstBrokenRules) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.FirstBrokenRules[iNdEx])
+			copy(dAtA[i:], m.FirstBrokenRules[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.FirstBrokenRules[iNdEx])))
+			i--
+			dAtA[i] = 0x6a
+		}
+	}
 	if m.DoubtMillis != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DoubtMillis))
 		i--
@@ -2998,6 +3007,12 @@ func (m *RareEvidence) SizeVT() (n int) {
 	}
 	if m.DoubtMillis != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.DoubtMillis))
+	}
+	if len(m.FirstBrokenRules) > 0 {
+		for _, s := range m.FirstBrokenRules {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7637,6 +7652,38 @@ func (m *RareEvidence) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FirstBrokenRules", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.FirstBrokenRules = append(m.FirstBrokenRules, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -2299,8 +2299,10 @@ type Revision struct {
 	// When that last happened.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// The conformance and the transition that the step had when it was first judged.
-	Conformance   string      `protobuf:"bytes,2,opt,name=conformance,proto3" json:"conformance,omitempty"`
-	Transition    *Transition `protobuf:"bytes,3,opt,name=transition,proto3" json:"transition,omitempty"`
+	Conformance string      `protobuf:"bytes,2,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Transition  *Transition `protobuf:"bytes,3,opt,name=transition,proto3" json:"transition,omitempty"`
+	// The rules that it broke then.
+	BrokenRules   []string `protobuf:"bytes,4,rep,name=broken_rules,json=brokenRules,proto3" json:"broken_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2352,6 +2354,13 @@ func (x *Revision) GetConformance() string {
 func (x *Revision) GetTransition() *Transition {
 	if x != nil {
 		return x.Transition
+	}
+	return nil
+}
+
+func (x *Revision) GetBrokenRules() []string {
+	if x != nil {
+		return x.BrokenRules
 	}
 	return nil
 }
@@ -4050,13 +4059,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vexplanation\x18\x0f \x01(\tR\vexplanation\x12\"\n" +
 	"\fspec_version\x18\x88\x04 \x01(\x04R\vspecVersion\x12$\n" +
 	"\rexisting_rows\x18\xec\x04 \x01(\bR\fexistingRows\x12\x19\n" +
-	"\arevised\x18\xbc\x05 \x01(\bR\arevised\"\x97\x01\n" +
+	"\arevised\x18\xbc\x05 \x01(\bR\arevised\"\xba\x01\n" +
 	"\bRevision\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12 \n" +
 	"\vconformance\x18\x02 \x01(\tR\vconformance\x129\n" +
 	"\n" +
 	"transition\x18\x03 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
-	"transition\"\x86\x03\n" +
+	"transition\x12!\n" +
+	"\fbroken_rules\x18\x04 \x03(\tR\vbrokenRules\"\x86\x03\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +

@@ -345,6 +345,15 @@ func (m *Revision) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.BrokenRules) > 0 {
+		for iNdEx := len(m.BrokenRules) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.BrokenRules[iNdEx])
+			copy(dAtA[i:], m.BrokenRules[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.BrokenRules[iNdEx])))
+			i--
+			dAtA[i] = 0x22
+		}
+	}
 	if m.Transition != nil {
 		size, err := m.Transition.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -1420,6 +1429,12 @@ func (m *Revision) SizeVT() (n int) {
 	if m.Transition != nil {
 		l = m.Transition.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.BrokenRules) > 0 {
+		for _, s := range m.BrokenRules {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2745,6 +2760,38 @@ func (m *Revision) UnmarshalVT(dAtA []byte) error {
 			if err := m.Transition.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 4:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BrokenRules", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.BrokenRules = append(m.BrokenRules, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
