@@ -20,6 +20,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -37,6 +38,8 @@ type content struct {
 	decisions []*statev1.Record
 	// oldLedger has the reports of the shards that had no ledger yet.
 	oldLedger ledger.Ledger
+	// unsettled has the only reports that are restored.
+	unsettled unsettled
 	// erased has the hashes of the requests that began erased instances, each with the time of its erasure. Every shard must get them.
 	erased map[uint64]int64
 	// reset is nil unless the restore sets the time back.
@@ -47,7 +50,7 @@ type content struct {
 	sources map[sourceName]*statev1.SourceRecord
 	// founding says which slots the shards of the backup have, unless their headers do.
 	founding shardparts.Founding
-	// bytes is the size of the backup without the reports of the shards, which are not restored.
+	// bytes is the size of the backup without the reports of the shards, of which few are restored.
 	bytes int64
 }
 
@@ -127,6 +130,10 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 func readContent(ctx context.Context, s Store, name string, m *Manifest, reset *timeReset, progress Progress) (*content, error) {
 	c := newContent()
 	c.bytes, c.reset = m.Bytes(), reset
+	c.unsettled.since = m.BeganAt.Add(-settle.Longest).UnixNano()
+	if reset != nil { // the backup may have begun by a clock that was ahead
+		c.unsettled.since = min(c.unsettled.since, reset.now)
+	}
 	slots, err := m.newCover(ctx, s, name)
 	if err != nil {
 		return nil, err
@@ -247,6 +254,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.loose = append(b.loose, rec)
 	case *statev1.Record_Report:
 		b.bytes -= int64(proto.Size(rec))
+		b.unsettled.take(kind.Report)
 		if b.old {
 			b.oldLedger.TakeOld(kind.Report)
 		}

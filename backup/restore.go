@@ -353,6 +353,13 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 			return err
 		}
 	}
+	for _, report := range r.content.unsettled.standing() {
+		to := r.of(report.GetStep().GetKey()) // its withdrawal would come on this shard
+		rec := &statev1.Record{Kind: &statev1.Record_Report{Report: report}}
+		if err := errors.Join(to.need(ctx, fsm.SpecKeyOf(report.GetSpec())), to.add(ctx, []*statev1.Record{rec})); err != nil {
+			return err
+		}
+	}
 	for name, sum := range r.content.tallies {
 		to := r.of(&statev1.Key{Namespace: name.namespace, Id: name.name})
 		for i := 0; i == 0 || i < len(sum.Tallies); i += 16 {

@@ -136,6 +136,9 @@ func (n *Node) AwaitsRestore() bool {
 	return n.cfg.AwaitRestore && n.catalog.machine.Cluster().ID != "" && n.catalog.machine.Blank()
 }
 
+// Blank reports whether the cluster has had no specification so far, and no complete restore, as far as this node knows.
+func (n *Node) Blank() bool { return n.catalog.machine.Blank() }
+
 // CheckLoaded returns an error while the cluster awaits a restore, or is being restored from a backup.
 func (n *Node) CheckLoaded() error {
 	if err := n.catalog.machine.CheckLoaded(); err != nil || !n.cfg.AwaitRestore || !n.catalog.machine.Blank() {

@@ -1,6 +1,11 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -18,6 +23,9 @@ type restore struct {
 	// ended is when the restore ended on this shard, 0 if there was none. Deadlines count from then for the instances
 	// that had their last step before.
 	ended int64
+	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
+	// hears of a restore that is cancelled. Snapshots share them.
+	reports []*statev1.ReportRecord
 }
 
 func (r *restore) set(state *statev1.Restore, ended int64) {
@@ -74,6 +82,8 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	s.restore.set(next, s.now)
 	if completes {
 		s.resume(res)
+		s.publishRestoredReports()
+		s.arrivals.noteRestore(next.GetTimeUnixNano(), s.now)
 	}
 	s.soonest = 0
 	res.Changed = true
@@ -108,6 +118,33 @@ func (s *Shard) resume(res *ModeResult) {
 		}
 		res.Settled = append(res.Settled, w.ref)
 	}
+}
+
+// restoreReport takes a report of a snapshot or of a backup.
+func (b *shardRestore) restoreReport(r *statev1.ReportRecord) {
+	if b.merge {
+		r.Id = 0
+	}
+	if b.restore.loading && r.GetId() == 0 {
+		b.restore.reports = append(b.restore.reports, r)
+		return
+	}
+	b.reports.Restore(r)
+}
+
+// publishRestoredReports adds the reports of the backup to the log, in the order of their times. The ledger has counted them already.
+// A report that a repeated restore has sent again is added once.
+func (s *Shard) publishRestoredReports() {
+	byTime := func(a, b *statev1.ReportRecord) int { return cmp.Compare(a.GetTime(), b.GetTime()) }
+	added := map[string]bool{}
+	for _, r := range slices.SortedStableFunc(slices.Values(s.restore.reports), byTime) {
+		raw, _ := proto.MarshalOptions{Deterministic: true}.Marshal(r) // never fails
+		if !added[string(raw)] {
+			added[string(raw)] = true
+			s.reports.Add(proto.CloneOf(r), r.GetTime())
+		}
+	}
+	s.restore.reports = nil
 }
 
 // applyRecords puts records of a backup into the shard. It replaces those that are there, so it can be repeated.

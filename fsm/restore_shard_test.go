@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // A restored shard needs no more memory than the one that was backed up.
@@ -29,5 +30,43 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 	s.end()
 	if open := openRecords(s); s.records.len() != 2000 || open > 0 {
 		t.Errorf("%d of %d records are open", open, s.records.len())
+	}
+}
+
+// The reports of a backup outlast a snapshot, and appear once, and only when the restore is complete.
+func TestRestoredReportsAppearAtTheEnd(t *testing.T) {
+	records := &statev1.RestoredRecords{}
+	for _, at := range []int64{20, 10} {
+		report := &statev1.ReportRecord{Id: 7, Time: at, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Revisable: true}
+		records.Records = append(records.Records, &statev1.Record{Kind: &statev1.Record_Report{Report: report}})
+	}
+	data, err := proto.Marshal(records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	payload := &statev1.Payload{Source: &statev1.Payload_Inline{Inline: data}}
+	for end, want := range map[statev1.RestorePhase]string{
+		statev1.RestorePhase_RESTORE_PHASE_COMPLETE: "1 at 10; 2 at 20; ", statev1.RestorePhase_RESTORE_PHASE_CANCELLED: "",
+	} {
+		s := NewShard()
+		s.applyFollowRestore(&statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING})
+		for range 2 {
+			if res := s.applyRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
+				t.Fatal(res.Err)
+			}
+		}
+		s.end()
+		s = restored(t, s)
+		if early := s.Reports(0, ReportFilter{}, 10).Reports; len(early) > 0 {
+			t.Errorf("the shard has reports while it loads: %v", early)
+		}
+		s.applyFollowRestore(&statev1.Restore{Revision: 2, Phase: end})
+		got := ""
+		for _, r := range s.Reports(0, ReportFilter{}, 10).Reports {
+			got += fmt.Sprintf("%d at %d; ", r.GetId(), r.GetTime())
+		}
+		if got != want {
+			t.Errorf("after %v the reports are %q, want %q", end, got, want)
+		}
 	}
 }

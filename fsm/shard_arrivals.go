@@ -37,6 +37,9 @@ func (a *oldArrivals) noteEntry(commands []*statev1.Command, now int64) {
 	a.lastEntry = now
 }
 
+// noteRestore treats the end of a restore like a new leader: no step could arrive since the time of the backup.
+func (a *oldArrivals) noteRestore(backup, now int64) { a.led, a.pausedAt = now, backup }
+
 // noteStep looks at a step that may take its place before others.
 func (a *oldArrivals) noteStep(key SpecKey, happened, now int64) {
 	if happened == 0 || happened >= now-liveLag {
@@ -58,7 +61,7 @@ func (a *oldArrivals) noteStep(key SpecKey, happened, now int64) {
 }
 
 // MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
-// It goes by the last seconds, up to 15: the event times of old steps, and a change of the leader, before which no step could arrive.
+// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

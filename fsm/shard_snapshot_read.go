@@ -253,7 +253,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	case *statev1.Record_Source:
 		b.marks.restore(kind.Source, b.level)
 	case *statev1.Record_Report:
-		b.reports.Restore(kind.Report)
+		b.restoreReport(kind.Report)
 	default:
 		return fmt.Errorf("%T does not belong in the snapshot of a shard", kind)
 	}

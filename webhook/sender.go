@@ -30,6 +30,9 @@ type Cluster interface {
 	Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*spexv1.WatchResponse) error) error
 }
 
+// restorable is a Cluster that can say whether it has had nothing to report so far.
+type restorable interface{ Blank() bool }
+
 // Identity says who sends.
 type Identity struct{ ClusterName, NodeName string }
 
@@ -40,6 +43,8 @@ type Sender struct {
 	log      *slog.Logger
 	receiver *receiver
 	status   status
+	// sawBlank is set if the cluster was blank when this node led it, until a cursor is kept. It belongs to Run.
+	sawBlank bool
 }
 
 // New returns a Sender, and nil if cfg names no receiver. The methods of a nil Sender do nothing.

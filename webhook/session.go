@@ -77,14 +77,27 @@ func (s *Sender) lead(ctx context.Context, c Cluster) error {
 	}
 	w.trackAlerts(w.digest.State().GetTopics()...)
 	w.forgetMuted()
-	from := w.digest.State().GetCursor()
-	tasks.Go(func() { w.ended <- w.watch(ctx, from) })
+	req := s.watchRequest(c, w.digest.State().GetCursor())
+	tasks.Go(func() { w.ended <- w.watch(ctx, req) })
 	return w.run(ctx, &tasks)
 }
 
+// watchRequest returns the request for the reports after a cursor. Without a cursor, they begin now. But in a blank cluster they
+// begin with the oldest: a restore brings reports from before the cluster began.
+func (s *Sender) watchRequest(c Cluster, cursor string) *spexv1.WatchRequest {
+	r, canAsk := c.(restorable)
+	blank := canAsk && r.Blank()
+	s.sawBlank = cursor == "" && (s.sawBlank || blank)
+	req := &spexv1.WatchRequest{Cursor: cursor, Kinds: digest.Reports, Heartbeat: durationpb.New(heartbeat)}
+	if s.sawBlank {
+		req.From = spexv1.WatchRequest_FROM_OLDEST
+	}
+	return req
+}
+
 // watch follows the reports of the whole cluster.
-func (w *session) watch(ctx context.Context, cursor string) error {
-	return w.cluster.Watch(ctx, &spexv1.WatchRequest{Cursor: cursor, Kinds: digest.Reports, Heartbeat: durationpb.New(heartbeat)}, func(r *spexv1.WatchResponse) error {
+func (w *session) watch(ctx context.Context, req *spexv1.WatchRequest) error {
+	return w.cluster.Watch(ctx, req, func(r *spexv1.WatchResponse) error {
 		select {
 		case w.news <- r:
 			return nil

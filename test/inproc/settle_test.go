@@ -1,6 +1,8 @@
 package inproc
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -92,14 +95,17 @@ func (d depot) wantAlerts(want int) {
 	}
 }
 
-// wantMessages compares the kind, the instance and the count of all messages so far.
-func (d depot) wantMessages(want ...string) {
-	d.Helper()
-	var got []string
+// messages returns the kind, the instance and the count of all messages so far.
+func (d depot) messages() (got []string) {
 	for _, e := range d.hook.received() {
 		got = append(got, fmt.Sprint(strings.TrimPrefix(e.Type, "com.github.spexio.spex."), " ", e.Data.Instance, " ", e.Data.Count))
 	}
-	if !slices.Equal(got, want) {
+	return got
+}
+
+func (d depot) wantMessages(want ...string) {
+	d.Helper()
+	if got := d.messages(); !slices.Equal(got, want) {
 		d.Errorf("the messages are %q, want %q", got, want)
 	}
 }
@@ -216,6 +222,59 @@ func TestFindingsWaitThroughAnOutage(t *testing.T) {
 		pack()
 		time.Sleep(70 * time.Second)
 		d.wantMessages("deviation untimed 1", "rule_broken heavy 1")
+	})
+}
+
+func TestFindingsWaitThroughARestore(t *testing.T) {
+	inDepot(t, 1, 0, func(old depot) {
+		const queued = 6 // enough for some on each shard
+		sent := time.Now()
+		for n := range queued {
+			old.sendsUnpacked(fmt.Sprint("p", n))
+		}
+		old.sendsUnpacked("bug")
+		pack := old.sendsUnpacked("cleared")
+		pack()
+		old.did("heavy", sent.Add(-6*time.Second), "begin", "pack", "send", "bill")
+		dir, m := takeBackup(old.T, old.cl)
+		old.cluster.Kill(0)
+		time.Sleep(time.Minute)
+
+		d := depot{T: old.T, hook: &receiver{}}
+		d.cluster = Start(d.T, Options{Nodes: 1, Shards: 3, Configure: func(node int, cfg *server.Config) {
+			d.hook.configure(node, cfg)
+			cfg.AwaitRestore = true
+		}})
+		d.cl = d.cluster.Client()
+		opts := backup.RestoreOptions{Progress: silent}
+		if _, err := backup.Restore(d.Context(), unfinished{d.cl}, dir, m.Name, opts); !errors.Is(err, context.Canceled) {
+			d.Fatal(err)
+		}
+		time.Sleep(2 * settle.Quiet) // the leaders are no longer new
+		if _, err := backup.Restore(d.Context(), d.cl, dir, m.Name, opts); err != nil {
+			d.Fatal(err)
+		}
+		time.Sleep(6 * time.Second)
+		if gate := d.list(&spexv1.Settling{}); len(gate.GetList()) != 2 || !awaited(gate) {
+			d.Errorf("a gate sees %v", gate)
+		}
+		if settled := d.list(settle.AwaitNone()).GetList(); len(settled) > 0 {
+			d.Errorf("these have settled: %v", settled)
+		}
+		d.wantAlerts(0)
+		d.wantMessages()
+
+		for n := range queued {
+			d.did(fmt.Sprint("p", n), sent.Add(-1500*time.Millisecond), "pack")
+		}
+		time.Sleep(settle.Quiet + 3*time.Second)
+		d.wantAlerts(2)
+		time.Sleep(2 * time.Minute)
+		got := d.messages()
+		slices.Sort(got) // shards have no order
+		if want := []string{"deviation bug 1", "rule_broken heavy 1"}; !slices.Equal(got, want) {
+			d.Errorf("the messages are %q, want %q", got, want)
+		}
 	})
 }
 

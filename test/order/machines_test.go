@@ -37,6 +37,8 @@ type machines struct {
 	erased  []string
 	// lastID is the instance of the last message.
 	lastID string
+	// restoring is set during a restore, which repeats the reports of the findings that have not settled.
+	restoring bool
 }
 
 // A group is a shard with two replicas. The follower keeps no record in its cache.
@@ -145,6 +147,12 @@ func (m *machines) countReport(r *statev1.ReportRecord) {
 		return
 	}
 	sum, key := m.reports[r.GetSpec().GetName()], counter{reported, r.GetStep().GetKey().GetId() + " " + what}
+	if m.restoring {
+		if change < 0 || sum[key] == 0 {
+			m.Fatalf("a restore reports what does not stand: %v", r)
+		}
+		return
+	}
 	sum[key] += change
 	if sum[key] < 0 {
 		m.Fatalf("a withdrawal has no finding: %v", r)

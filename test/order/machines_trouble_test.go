@@ -75,6 +75,8 @@ func (m *machines) restore() {
 	manifest, err := backup.Create(m.Context(), &backupAccess{machines: m}, dir, m.now, func(int) {})
 	m.must(err)
 	m.form(m.dice.between(1, 3))
+	m.restoring = true
+	defer func() { m.restoring = false }()
 	_, err = backup.Restore(m.Context(), &backupAccess{machines: m}, dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
 	m.must(err)
 }

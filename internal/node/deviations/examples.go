@@ -30,8 +30,8 @@ func (r reader) withExamples(entries []*ledger.Entry) []*ledger.Entry {
 			switch i, lacks := lacking[key]; {
 			case !lacks:
 			case report.GetFinding().GetWithdrawn():
-				withdrawn[findingOf(report)] = true
-			case !withdrawn[findingOf(report)]:
+				withdrawn[settle.FindingOfRecord(report)] = true
+			case !withdrawn[settle.FindingOfRecord(report)]:
 				e := *entries[i]
 				e.Recent = append(slices.Clip(e.Recent), report)
 				entries[i] = &e

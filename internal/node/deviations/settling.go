@@ -1,7 +1,6 @@
 package deviations
 
 import (
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -47,6 +46,9 @@ type young struct {
 	// revised has the specifications with young reports that are revisable or withdrawals.
 	revised   map[string]bool
 	unchecked map[ruleName]uint64
+	// backupTime is that of the backup that the shard was restored from, or 0. restored has the parts for the young findings up to then.
+	backupTime int64
+	restored   map[ledger.Key]*spexv1.DeviationInfo
 }
 
 // settle adds to a response until when findings have settled, and how many have not. before is the id of the last report before the
@@ -55,6 +57,7 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 	y := young{
 		shard: r.shard, req: r.req, before: before, after: r.shard.LastReport(), until: map[string]int64{}, oldest: now.UnixNano(),
 		parts: map[partKey]*spexv1.DeviationInfo{}, revised: map[string]bool{}, unchecked: map[ruleName]uint64{},
+		backupTime: r.shard.Restored().GetTimeUnixNano(), restored: map[ledger.Key]*spexv1.DeviationInfo{},
 	}
 	horizon := catalog.Horizon()
 	for _, name := range r.settledSpecs(catalog) {
@@ -79,6 +82,11 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 	}
 	for _, d := range y.parts {
 		y.keepSettled(d)
+	}
+	for key, d := range y.restored {
+		if r.req.GetSpecVersion() == 0 || r.req.GetSpecVersion() == key.Version {
+			resp.List = append(resp.List, d)
+		}
 	}
 	for name, n := range y.unchecked {
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Unsettled, Spec: name.spec, Rule: name.rule, Count: n})
@@ -125,16 +133,18 @@ func (y *young) read(lost uint64) {
 			isYoung := known && r.GetTime() > until
 			if r.GetFinding().GetWithdrawn() {
 				// The counts may still have a finding that was withdrawn while they were read.
-				withdrawn[findingOf(r)] = r.GetId() <= y.before
+				withdrawn[settle.FindingOfRecord(r)] = r.GetId() <= y.before
 				y.revised[spec] = y.revised[spec] || isYoung
 				continue
 			}
 			key, _ := ledger.KeyOf(r)
 			d := y.parts[partKey{triage.ID(key), key.Version}]
 			switch unsettled := isYoung && r.GetRevisable(); {
-			case withdrawn[findingOf(r)]:
+			case withdrawn[settle.FindingOfRecord(r)]:
 			case key.Kind == ledger.Unchecked && unsettled:
 				y.unchecked[ruleName{spec, key.Rule}]++
+			case unsettled && r.GetTime() <= y.backupTime:
+				countUnsettled(y.restoredPart(key), r)
 			case key.Kind == ledger.Unchecked, d == nil:
 			case !unsettled:
 				found[d] = max(found[d], r.GetTime())
@@ -159,13 +169,13 @@ func countUnsettled(d *spexv1.DeviationInfo, r *statev1.ReportRecord) {
 	}
 }
 
-func findingOf(r *statev1.ReportRecord) settle.Finding {
-	step, f := r.GetStep(), r.GetFinding()
-	one := settle.Finding{Instance: step.GetKey().GetId(), Incarnation: step.GetIncarnation(), Seq: step.GetSeq(), Kind: settle.KindOf(r.GetKind(), f), Rule: f.GetRule()}
-	if one.Rule != "" {
-		one.Key = strings.Join(f.GetKey(), "\x00")
+// restoredPart returns the part that counts the young findings of a deviation which a restore has brought. It has no other count:
+// the restore has given the counts of each deviation to one shard, which may be another one.
+func (y *young) restoredPart(key ledger.Key) *spexv1.DeviationInfo {
+	if y.restored[key] == nil {
+		y.restored[key] = triage.Part(key)
 	}
-	return one
+	return y.restored[key]
 }
 
 // estimate makes up for the young reports that a storm has pushed out. They were stored before a time. The course of a deviation is

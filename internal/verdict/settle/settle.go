@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -63,6 +64,19 @@ func findingOf(r *spexv1.Report) Finding {
 	f := Finding{
 		Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Incarnation: r.GetIncarnation(), Seq: r.GetSeq(),
 		Kind: KindOf(r.GetKind(), r.GetFinding()), Rule: r.GetFinding().GetRule(),
+	}
+	if f.Rule != "" {
+		f.Key = strings.Join(r.GetFinding().GetKey(), "\x00")
+	}
+	return f
+}
+
+// FindingOfRecord returns the finding that a stored report makes or withdraws.
+func FindingOfRecord(r *statev1.ReportRecord) Finding {
+	step := r.GetStep()
+	f := Finding{
+		Namespace: r.GetSpec().GetNamespace(), Spec: r.GetSpec().GetName(), Instance: step.GetKey().GetId(),
+		Incarnation: step.GetIncarnation(), Seq: step.GetSeq(), Kind: KindOf(r.GetKind(), r.GetFinding()), Rule: r.GetFinding().GetRule(),
 	}
 	if f.Rule != "" {
 		f.Key = strings.Join(r.GetFinding().GetKey(), "\x00")

@@ -43,8 +43,22 @@ func (f Findings) unreviewed() map[string]int {
 			counts[name] = 0
 		}
 	}
+	type part struct {
+		id      string
+		version uint64
+	}
+	restored := map[part]uint64{} // the findings of a backup that have not settled are parts of their own
+	for _, d := range f.Parts {
+		if d.Kind == Step && hasUnsettled(d) {
+			restored[part{d.Id, d.SpecVersion}] += d.Unsettled
+		}
+	}
 	for _, d := range f.Steps {
-		if _, revisable := counts[d.Spec]; revisable && d.Rejection == nil && d.Count > d.Unsettled {
+		young := d.Unsettled
+		if len(restored) > 0 {
+			young += restored[part{ID(StepKey(d)), d.SpecVersion}]
+		}
+		if _, revisable := counts[d.Spec]; revisable && d.Rejection == nil && d.Count > young {
 			counts[d.Spec]++
 		}
 	}

@@ -119,7 +119,8 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 		add(d)
 	}
 	for _, d := range f.Parts {
-		if old := sums[d.Id]; d.Kind == Step && d.Count == 0 && old != nil && old.Conformance == conformance.Forbidden {
+		onlyProof := d.Kind == Step && d.Count == 0 && !hasUnsettled(d)
+		if old := sums[d.Id]; onlyProof && old != nil && old.Conformance == conformance.Forbidden {
 			continue // its run proves what is known already
 		}
 		add(d)
