@@ -53,7 +53,7 @@ func TestCommandsShowLateSteps(t *testing.T) {
 	if r := report("correct", "pay", 10*time.Second); !r.GetLate() || !slices.Equal(r.GetWithdrawnSeqs(), []uint64{2}) {
 		t.Errorf("the late step: %v", r)
 	}
-	s.says("instance get correct", 0, "conformance ok", "pay paid ok amount=5 arrived late, at", "was forbidden as unpaid --[refund]-> unpaid", "!moved")
+	s.says("instance get correct", 0, "conformance ok", "pay paid ok amount=5 arrived late, at", `was forbidden as unpaid --[refund]-> unpaid, and broke rule "covered"`, "!moved")
 	if out := s.sh.stdout.String(); strings.Index(out, " pay ") > strings.Index(out, " refund ") {
 		t.Error("the history is in the order of arrival")
 	}

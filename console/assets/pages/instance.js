@@ -35,11 +35,11 @@ const arrival = s => s.late ? h('span.tag', { title: `Spex received it at ${mome
 
 const toldTwice = s => s.told_twice ? h('span.quiet', null, ' (told by a program and by a source)') : null;
 
-const atFirst = ({ conformance, broken_rules: rules }) => rules?.length ? `broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : `was ${conformance}`;
+const broke = rules => rules?.length ? `, and broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : null;
 
 // revised says what a step was before a late step changed that.
-const revised = ({ revision: r }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, after a late step. At first it ${atFirst(r)}`,
-  r.transition ? [', as ', step(r.transition)] : null, '.') : null;
+const revised = ({ revision: r }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, after a late step. At first it was ${r.conformance}`,
+  r.transition ? [', as ', step(r.transition)] : null, broke(r.broken_rules), '.') : null;
 
 const isSetAside = s => s.kind === 'STEP_KIND_SET_ASIDE';
 

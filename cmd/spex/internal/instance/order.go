@@ -42,13 +42,14 @@ func revisionToJSON(r *typesv1.Revision) *revisionJSON {
 
 // atFirst says how the step was judged at first. A broken rule makes a step forbidden even if its transition is allowed.
 func (r *revisionJSON) atFirst() string {
+	text := fmt.Sprintf("was %s as %s", r.Conformance, r.Transition.Show())
 	switch len(r.BrokenRules) {
 	case 0:
-		return "was " + r.Conformance
+		return text
 	case 1:
-		return "broke rule " + wording.List(r.BrokenRules, "and")
+		return text + ", and broke rule " + wording.List(r.BrokenRules, "and")
 	}
-	return "broke rules " + wording.List(r.BrokenRules, "and")
+	return text + ", and broke rules " + wording.List(r.BrokenRules, "and")
 }
 
 // sortByPlace puts steps into the order in which they happened.
@@ -65,7 +66,7 @@ func (s stepJSON) orderNotes() (notes []string) {
 		notes = append(notes, "told by a program and by a source")
 	}
 	if r := s.Revision; r != nil {
-		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: %s as %s", cli.ShowSecond(r.Time.Time()), r.atFirst(), r.Transition.Show()))
+		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: %s", cli.ShowSecond(r.Time.Time()), r.atFirst()))
 	}
 	return notes
 }

@@ -24,9 +24,9 @@ func TestHistoryLeavesOutWhatIsSetAside(t *testing.T) {
 
 func TestARevisedStepNamesTheRulesThatItBroke(t *testing.T) {
 	refund := &typesv1.Transition{From: "paid", Action: "refund", To: "paid"}
-	for want, broken := range map[string][]string{"was forbidden": nil, `broke rule "a"`: {"a"}, `broke rules "a" and "b"`: {"a", "b"}} {
+	for want, broken := range map[string][]string{"": nil, `, and broke rule "a"`: {"a"}, `, and broke rules "a" and "b"`: {"a", "b"}} {
 		step := stepToJSON(&spexv1.Step{Revision: &typesv1.Revision{Conformance: "forbidden", Transition: refund, BrokenRules: broken}})
-		if notes := step.orderNotes(); !strings.HasSuffix(notes[0], want+" as paid --[refund]-> paid") {
+		if notes := step.orderNotes(); !strings.HasSuffix(notes[0], "was forbidden as paid --[refund]-> paid"+want) {
 			t.Errorf("got %q, want %s", notes, want)
 		}
 	}
