@@ -10,9 +10,9 @@ import (
 // a doubt later. Nothing is held against an instance that is correct at either end of that time.
 
 // noteDoubt adds the doubt about its event time to the evidence of a request.
-func (r *request) noteDoubt(millis uint32) {
+func (req *request) noteDoubt(millis uint32) {
 	if millis != 0 {
-		r.editRare().DoubtMillis = millis
+		req.editRare().DoubtMillis = millis
 	}
 }
 
