@@ -111,7 +111,9 @@ func TestAStepOfALongInstanceCostsNoMoreThanOthers(t *testing.T) {
 	}
 	n.begin("long")
 	n.begin("short")
-	n.send(0, 1200, tick("long"))
+	for range 24 { // each step of one instance waits for the disk, so a full batch can outlast its deadline on a busy machine
+		n.send(0, 50, tick("long"))
+	}
 	cost := func(id string) int {
 		var costs []int
 		for range 21 {
