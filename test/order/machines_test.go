@@ -148,7 +148,8 @@ func (m *machines) countReport(r *statev1.ReportRecord) {
 	}
 	sum, key := m.reports[r.GetSpec().GetName()], counter{reported, r.GetStep().GetKey().GetId() + " " + what}
 	if m.restoring {
-		if change < 0 || sum[key] == 0 {
+		erased := r.GetStep().GetKey().GetId() == "(erased)" // its findings were counted under its identifier
+		if change < 0 || sum[key] == 0 && !erased {
 			m.Fatalf("a restore reports what does not stand: %v", r)
 		}
 		return
