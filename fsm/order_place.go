@@ -294,7 +294,8 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 		return nil
 	}
 	lowest := in.firstThatMayFollow()
-	if lowest == in.seq && !(faulty && in.hasLateStep()) && !p.faultyMoment(in) {
+	clockInDoubt, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
+	if !clockInDoubt && !lateAndFaulty && !p.faultyMoment(in) {
 		return nil
 	}
 	draft := *in
