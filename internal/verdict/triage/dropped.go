@@ -47,7 +47,7 @@ func (f Findings) orderUnknown(spec string) []*spexv1.BlindSpot {
 		return nil
 	}
 	text := fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance, "+
-		"or lie before the beginning. Lower clock_tolerance if your clocks agree, give the beginning an event time, "+
+		"lie before the beginning, or come from a clock that may be slow. Check your clocks, lower clock_tolerance if they agree, give the beginning an event time, "+
 		"or let each step name its cause with 'after'.", wording.Count(all-known, "instance"))
 	return []*spexv1.BlindSpot{{Kind: OrderUnknown, Spec: spec, Count: all - known, Where: "order_unknown", Text: text}}
 }
