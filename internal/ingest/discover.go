@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"hash/maphash"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/mine"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -28,13 +28,15 @@ type Discovery struct {
 	instances map[uint64]tracked
 	events    map[uint64]struct{}
 	// counts has the transitions. Those from "" begin an instance, and have no action if the step had none.
-	counts map[spec.Transition]int64
+	counts map[spec.Transition]mine.Use
+	// traffic counts instances. It gets its transitions when the draft is made.
+	traffic mine.Traffic
 	// found counts the states in which instances were first seen, without beginning there.
 	found map[string]int64
 	// first has the actions and states of the records that adopt instances. Spex judges these too.
 	first map[spec.Transition]bool
 	// stays has the actions of rows, which keep the state, with the states in which they were seen.
-	stays map[string]map[string]int64
+	stays map[string]map[string]mine.Use
 	// deletedIn has the states in which instances were forgotten.
 	deletedIn []string
 	// kept is nil unless rules are wanted.
@@ -51,13 +53,15 @@ type tracked struct {
 	state unique.Handle[string]
 	// major and minor are the position, if the mapping has its own.
 	major, minor uint64
+	// active is set once the instance has begun or taken a step.
+	active bool
 }
 
 func newDiscovery(name string) *Discovery {
 	return &Discovery{
 		name: name, seed: maphash.MakeSeed(), instances: map[uint64]tracked{}, events: map[uint64]struct{}{},
-		counts: map[spec.Transition]int64{}, found: map[string]int64{}, first: map[spec.Transition]bool{},
-		stays: map[string]map[string]int64{},
+		counts: map[spec.Transition]mine.Use{}, found: map[string]int64{}, first: map[spec.Transition]bool{},
+		stays: map[string]map[string]mine.Use{},
 	}
 }
 
@@ -67,7 +71,7 @@ func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error 
 	}
 	for _, earlier := range step.Past.GetSteps() {
 		if earlier.Once != 0 {
-			d.noteStay(earlier.Action, tracked{}, false)
+			d.staysOf(earlier.Action)
 		}
 	}
 	key := maphash.String(d.seed, step.Id)
@@ -83,7 +87,11 @@ func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error 
 	case repeated, known && step.Snapshot:
 		return nil
 	case step.Once != nil:
-		d.noteStay(step.Action, in, known)
+		states := d.staysOf(step.Action)
+		if known {
+			states[in.state.Value()] = d.used(states[in.state.Value()], step.Id, &in)
+			d.instances[key] = in
+		}
 		return nil
 	case step.Forget:
 		if known && !slices.Contains(d.deletedIn, in.state.Value()) {
@@ -98,8 +106,9 @@ func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error 
 		t.From = in.state.Value()
 	} else if known && t.From != in.state.Value() {
 		d.Missed++
+		d.traffic.Miss(step.Id, 0, in.state.Value(), t.From)
 	}
-	d.note(step, t)
+	d.note(step, t, &in)
 	if p := step.Position; p != nil && !p.Global {
 		in.major, in.minor = p.Major, p.Minor
 	}
@@ -130,10 +139,11 @@ func (d *Discovery) repeats(step *spexv1.TransitionRequest, in tracked, known bo
 	return seen
 }
 
-func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
+func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition, in *tracked) {
 	// An instance may begin again. Then Spex takes the action only if it also leads from the initial state.
 	if step.Begins && (t.From == "" || t.Action != "") {
-		d.counts[spec.Transition{Action: t.Action, To: t.To}]++
+		beginning := spec.Transition{Action: t.Action, To: t.To}
+		d.counts[beginning] = d.used(d.counts[beginning], step.Id, in)
 	}
 	switch {
 	case t.From == "" && (step.Begins || step.SkipUnknown):
@@ -145,46 +155,47 @@ func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
 		d.found[t.To] += 0 // no step, but the state must exist
 	default:
 		t.Action = cmp.Or(t.Action, t.To)
-		d.counts[t]++
+		d.counts[t] = d.used(d.counts[t], step.Id, in)
 	}
 }
 
-// noteStay takes the step of a row. The state of its instance need not be known.
-func (d *Discovery) noteStay(action string, in tracked, known bool) {
+// used returns the use of a transition after one more step of an instance, which is active from then on.
+func (d *Discovery) used(u mine.Use, id string, in *tracked) mine.Use {
+	if !in.active {
+		in.active = true
+		d.traffic.Instances++
+	}
+	return u.With(id, 0)
+}
+
+// staysOf records the action of a row, and returns the states in which it was seen.
+func (d *Discovery) staysOf(action string) map[string]mine.Use {
 	if d.stays[action] == nil {
-		d.stays[strings.Clone(action)] = map[string]int64{}
+		d.stays[strings.Clone(action)] = map[string]mine.Use{}
 	}
-	if known {
-		d.stays[action][in.state.Value()]++
-	}
+	return d.stays[action]
 }
 
-// result returns the specification, and its YAML with a comment on each transition.
-func (d *Discovery) result() (*spec.Specification, []byte, error) {
+// result returns the specification, and completes traffic.
+func (d *Discovery) result() (*spec.Specification, error) {
 	if !d.HasStates() {
-		return nil, nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
+		return nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
 	}
 	s := &spec.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
-	comments := d.transitions(s)
-	s.Transitions = inOrderOfReach(s.InitialState, slices.Collect(maps.Keys(comments)))
+	transitions := d.transitions(s)
+	s.Transitions = inOrderOfReach(s.InitialState, transitions)
 	for _, action := range slices.Sorted(maps.Keys(d.stays)) {
 		s.Stays = append(s.Stays, spec.Stay{Actions: []string{action}, States: slices.Sorted(maps.Keys(d.stays[action]))})
 	}
 	d.adviseStays(s)
 	s.Normalize()
-	plain, err := s.YAML()
-	if err != nil {
-		return nil, nil, err
-	}
-	text := fmt.Appendf(nil, "# Discovered in %d steps. Remove what must not happen, and add what is allowed but was not seen.\n", d.Steps)
-	next := s.Moves()
-	for line := range bytes.Lines(plain) {
-		if len(next) > 0 && bytes.HasPrefix(line, []byte("  - {")) {
-			line, next = fmt.Appendf(nil, "%s  # %s\n", line[:len(line)-1], comments[next[0]]), next[1:]
+	for action, states := range d.stays {
+		for state, u := range states {
+			loop := spec.Transition{From: state, Action: action, To: state}
+			d.traffic.Uses[loop] = u.Plus(d.traffic.Uses[loop])
 		}
-		text = append(text, line...)
 	}
-	return s, text, nil
+	return s, nil
 }
 
 // states returns every state that was seen, sorted.
@@ -202,7 +213,7 @@ func (d *Discovery) initialState(states []string) string {
 	var beginnings []spec.Transition
 	entries := map[string]int64{}
 	for t, n := range d.counts {
-		if entries[t.To] += n; t.From == "" {
+		if entries[t.To] += n.Count; t.From == "" {
 			beginnings = append(beginnings, t)
 		}
 	}
@@ -221,35 +232,35 @@ func (d *Discovery) initialState(states []string) string {
 	return name
 }
 
-// transitions sets the initial state, and returns the transitions with their comments.
-func (d *Discovery) transitions(s *spec.Specification) map[spec.Transition]string {
+// transitions sets the initial state, gives traffic the evidence for the transitions, and returns them.
+func (d *Discovery) transitions(s *spec.Specification) []spec.Transition {
 	states := d.states()
 	s.InitialState = d.initialState(states)
-	comments, named := map[spec.Transition]string{}, map[string]bool{s.InitialState: true}
-	for t, n := range d.counts {
-		if t.From == "" && t.To == s.InitialState {
-			continue
-		}
-		t.From, t.Action = cmp.Or(t.From, s.InitialState), cmp.Or(t.Action, spec.Internal)
-		if comments[t] = fmt.Sprintf("seen %d times", n); n == 1 {
-			comments[t] = "seen once"
-		}
-		named[t.From], named[t.To] = true, true
-	}
+	uses := map[spec.Transition]mine.Use{}
+	remarks := map[spec.Transition]string{}
+	named := map[string]bool{s.InitialState: true}
 	unexplained := maps.Clone(d.first)
-	for t := range comments {
-		delete(unexplained, spec.Transition{Action: t.Action, To: t.To})
+	var list []spec.Transition
+	for t, u := range d.counts {
+		if t.From != "" || t.To != s.InitialState { // else it is a beginning that needs no transition
+			t.From, t.Action = cmp.Or(t.From, s.InitialState), cmp.Or(t.Action, spec.Internal)
+			named[t.From], named[t.To] = true, true
+			delete(unexplained, spec.Transition{Action: t.Action, To: t.To})
+			list = append(list, t)
+		}
+		uses[t] = u
 	}
 	for t := range unexplained {
 		t.From, named[t.To] = t.To, true
-		comments[t] = "seen only as the first record of an instance: correct the state that it comes from"
+		remarks[t] = "seen only as the first record of an instance: correct the state that it comes from"
 	}
 	for _, state := range states {
-		if !named[state] || len(comments) == 0 { // a specification knows a state only by its transitions
-			comments[spec.Transition{From: state, Action: state, To: state}] = "not seen: instances were found in this state, and stayed there"
+		if !named[state] || len(list)+len(remarks) == 0 { // a specification knows a state only by its transitions
+			remarks[spec.Transition{From: state, Action: state, To: state}] = "not seen: instances were found in this state, and stayed there"
 		}
 	}
-	return comments
+	d.traffic.Uses, d.traffic.Remarks = uses, remarks
+	return slices.AppendSeq(list, maps.Keys(remarks))
 }
 
 // inOrderOfReach sorts transitions by how far their states are from the initial one, and then by name.

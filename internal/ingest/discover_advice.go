@@ -16,16 +16,25 @@ type Advice struct {
 	Stays func(s *spec.Specification, seen map[string]map[string]int64) []spec.Stay
 }
 
-// adviseStays applies Advice.Stays. An action that any state allows cannot be new, so it no longer counts for the sureness.
+// adviseStays applies Advice.Stays. An action that any state allows cannot be new, so it is neither rare nor flagged.
 func (d *Discovery) adviseStays(s *spec.Specification) {
 	if d.Advice.Stays == nil {
 		return
 	}
 	s.Stays = nil
-	s.Stays = d.Advice.Stays(s, d.stays)
+	seen := map[string]map[string]int64{}
+	for action, states := range d.stays {
+		seen[action] = map[string]int64{}
+		for state, u := range states {
+			seen[action][state] = u.Count
+		}
+	}
+	s.Stays = d.Advice.Stays(s, seen)
 	for _, stay := range s.Stays {
 		if len(stay.States) == 0 {
-			delete(d.stays, stay.Actions[0])
+			for _, action := range stay.Actions {
+				delete(d.stays, action)
+			}
 		}
 	}
 }
@@ -37,7 +46,7 @@ func (d *Discovery) HasStates() bool { return len(d.counts)+len(d.found) > 0 }
 func (d *Discovery) Entered() map[string]int64 {
 	entered := map[string]int64{}
 	for t, n := range d.counts {
-		entered[t.To] += n
+		entered[t.To] += n.Count
 	}
 	return entered
 }
@@ -48,7 +57,7 @@ func (d *Discovery) DeletedIn() []string { return d.deletedIn }
 // SeenOnce returns the transitions that only one step took, without beginnings.
 func (d *Discovery) SeenOnce() (rare []spec.Transition) {
 	for t, n := range d.counts {
-		if n == 1 && t.From != "" {
+		if n.Count == 1 && t.From != "" {
 			rare = append(rare, t)
 		}
 	}
@@ -59,6 +68,7 @@ func (d *Discovery) SeenOnce() (rare []spec.Transition) {
 // Trace adds the transitions of earlier lives, each a list of states in which "" stands for a gap. A record of lives may lack their first
 // states. So it tells where instances begin only if no step has, and only by the commonest of its first states.
 func (d *Discovery) Trace(lives [][]string) {
+	d.traffic.Traced += len(lives)
 	firsts := map[string]int64{}
 	var commonest string
 	for _, life := range lives {
@@ -70,7 +80,8 @@ func (d *Discovery) Trace(lives [][]string) {
 					commonest = state
 				}
 			} else if spec.CheckState("", life[i-1]) == nil && spec.CheckAction("", state) == nil {
-				d.counts[spec.Transition{From: life[i-1], Action: state, To: state}]++
+				t := spec.Transition{From: life[i-1], Action: state, To: state}
+				d.counts[t] = d.counts[t].With("", 0)
 				d.Steps++
 			}
 		}
@@ -81,6 +92,6 @@ func (d *Discovery) Trace(lives [][]string) {
 		}
 	}
 	if commonest != "" {
-		d.counts[spec.Transition{To: commonest}] = firsts[commonest]
+		d.counts[spec.Transition{To: commonest}] = mine.Use{Count: firsts[commonest]}
 	}
 }

@@ -38,35 +38,24 @@ func (all Discoveries) Look(at source.Place, step *spexv1.TransitionRequest) err
 
 // Draft returns the specification of what was seen until now, with a comment on each transition. progress may be nil.
 func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Progress) (*mine.Draft, error) {
-	s, text, err := d.result()
+	s, err := d.result()
 	if err != nil {
 		return nil, err
 	}
-	draft := &mine.Draft{Spec: s, Text: text, Sureness: mine.SurenessOf(d.taken)}
-	if d.kept == nil {
-		return draft, nil
+	var seen *mine.Seen
+	if d.kept != nil {
+		seen = &mine.Seen{
+			Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
+			Advice: d.Advice.Advice,
+		}
 	}
-	if d.kept.left > 0 {
+	draft, err := mine.NewDraft(ctx, s, &d.traffic, seen)
+	if err != nil {
+		return nil, err
+	}
+	draft.Text = fmt.Appendf(nil, "# Discovered in %d steps. Remove what must not happen, and add what is allowed but was not seen.\n%s", d.Steps, draft.Text)
+	if d.kept != nil && d.kept.left > 0 {
 		draft.Notes = append(draft.Notes, fmt.Sprintf("rules were neither mined from nor checked against %d steps and rows, for which there was no room", d.kept.left))
 	}
-	return draft, draft.AddRules(ctx, mine.Seen{
-		Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
-		Advice: d.Advice.Advice,
-	})
-}
-
-// taken yields how often each transition was taken, and each action that keeps a state.
-func (d *Discovery) taken(yield func(int64) bool) {
-	for _, n := range d.counts {
-		if !yield(n) {
-			return
-		}
-	}
-	for _, states := range d.stays {
-		for _, n := range states {
-			if !yield(n) {
-				return
-			}
-		}
-	}
+	return draft, nil
 }

@@ -30,7 +30,13 @@ func amount(n int) map[string]string { return map[string]string{"amount": fmt.Sp
 // draftOf discovers order beside another specification. It returns the draft, and each proposal with its support and exceptions.
 func draftOf(t *testing.T, steps []*request) (*mine.Draft, string) {
 	t.Helper()
+	return advisedDraftOf(t, Advice{}, steps)
+}
+
+func advisedDraftOf(t *testing.T, advice Advice, steps []*request) (*mine.Draft, string) {
+	t.Helper()
 	all := NewDiscoveries(&mapping.Mapping{}, []string{"other", "order"}, true)
+	all[1].Advice = advice
 	for _, step := range steps {
 		if step.Spec = "order"; all.Look(source.Place{}, step) != nil {
 			t.Fatal(step)

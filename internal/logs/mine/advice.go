@@ -1,26 +1,30 @@
 package mine
 
 import (
+	"regexp"
 	"slices"
-	"strings"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
 // Advice is what a caller knows of the meaning of the steps. The zero value changes nothing.
 type Advice struct {
 	Hints []Hint
+	// OnlyTimes leaves out all mined rules but deadlines and timeouts, and saves the search for them.
+	OnlyTimes bool
 	// Ignored has the actions for which no rule is mined.
 	Ignored []string
 	// Drops and Doubts may be nil. They say which mined rules are left out, and which are only comments. With Doubts, few comments are written.
 	Drops, Doubts func(Rule) bool
 }
 
-// A Hint is a rule that is expected, and so needs less evidence. Its description has no full stop.
+// A Hint is a rule that is expected, and so needs less evidence. Its description has no full stop. An instance supports it
+// only with a step that its When selects. A hint about the beginning is also tried on the metadata of adopted instances.
 type Hint struct {
 	spec.Rule
-	// Numbers has the fields that it reads.
-	Numbers []string
+	// Numbers, Texts and Bools have the fields that it reads. They get that type, whatever their values look like.
+	Numbers, Texts, Bools []string
 	// It is proposed if it held in Needs instances, and at most one in OneIn broke it. Any hint that is broken is at least a comment.
 	Needs, OneIn int
 	// With names another hint, and leaves this one out unless that holds. It may be empty.
@@ -32,14 +36,34 @@ const maxDoubted = 4
 
 var hintForm = form{name: "expected"}
 
+var (
+	totalOperand = regexp.MustCompile(`(^|[^\w."])(sum|count|last)[.\[]`)
+	stateOperand = regexp.MustCompile(`(^|[^\w."])state\b`)
+)
+
+// types returns the types of the fields that hints read.
+func (a Advice) types() map[string]typesv1.DataType {
+	types := map[string]typesv1.DataType{}
+	declare := func(kind typesv1.DataType, names []string) {
+		for _, name := range names {
+			types[name] = kind
+		}
+	}
+	for _, h := range a.Hints {
+		declare(numberType, h.Numbers)
+		declare(textType, h.Texts)
+		declare(boolType, h.Bools)
+	}
+	return types
+}
+
 // advised returns the hints, and the mined candidates that the advice leaves.
 func (a Advice) advised(mined []*candidate, known fields) (list []*candidate) {
 	for _, h := range a.Hints {
-		c := &candidate{form: hintForm, hint: &h, Rule: Rule{Rule: h.Rule, Hinted: true}, totals: strings.Contains(h.Require, "sum")}
-		for _, name := range h.Numbers {
-			if known[name] == nil {
-				known[name] = &field{name: name, kind: numberType}
-			}
+		c := &candidate{form: hintForm, hint: &h, Rule: Rule{Rule: h.Rule, Hinted: true}}
+		c.totals = totalOperand.MatchString(h.Require + " " + h.When)
+		c.readsState = stateOperand.MatchString(h.Require + " " + h.When)
+		for _, name := range slices.Concat(h.Numbers, h.Texts, h.Bools) {
 			c.fields = append(c.fields, known[name])
 		}
 		list = append(list, c)

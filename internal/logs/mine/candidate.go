@@ -51,6 +51,12 @@ type candidate struct {
 	// opens, unless it is nil, is the condition of a deadline. limit is its length in seconds.
 	opens *condition
 	limit float64
+	// due, unless it is nil, has the time from which the limit counts.
+	due *field
+	// readsState is set if it reads the state after a step.
+	readsState bool
+	// parts has the rules that it was joined from.
+	parts []*candidate
 	// old counts the instances of the sample that are old enough to break a deadline or a timeout.
 	old tally
 	// hint is set if it was not mined. doubts is that of Advice.
@@ -67,6 +73,8 @@ func newCandidate(f form, a *action, key *field, t tally) *candidate {
 	}
 	return c
 }
+
+func isTimeout(c *candidate) bool { return c.form == timeoutForm }
 
 // grade is how well a rule held.
 type grade int

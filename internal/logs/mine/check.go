@@ -4,29 +4,29 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"runtime"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
-	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
-// maxChecked bounds the rules that are checked on the sample, and so those that a draft mentions.
-const maxChecked = 3 * MaxProposed
-
 // checker has candidates judged as 'spex log check' would.
 type checker struct {
-	base   *spec.Specification
-	seen   Seen
-	fields fields
-	// refused counts the instances of the last run that the judge did not take to their end. refusal is about the first.
-	refused int
-	refusal string
+	base *spec.Specification
+	seen Seen
+	*sample
+	// warnings counts those of base.
+	warnings int
+	// joined has the results of join, by the names of the conditions.
+	joined map[string]*candidate
+	// readers guards the readers of the fields during a run.
+	readers sync.Mutex
 }
 
 // with returns the specification with some candidates.
@@ -47,146 +47,129 @@ func (k *checker) with(list ...*candidate) *spec.Specification {
 	return &s
 }
 
-// acceptable names the first candidates that a specification can have without a warning, and returns them.
-func (k *checker) acceptable(found []*candidate) (list []*candidate) {
-	known, names, taken := len(compile.Warnings(k.base)), map[string]bool{}, map[bool]int{}
-	for _, c := range found {
-		isTimeout := c.form == timeoutForm
-		if taken[isTimeout] == maxChecked {
-			continue
-		}
-		c.name(names)
-		s := k.with(c)
-		if _, err := compile.Specification(s.Proto()); err == nil && len(compile.Warnings(s)) <= known {
-			list, names[c.Name] = append(list, c), true
-			taken[isTimeout]++
-		}
-	}
-	return list
+// compiles reports whether a specification can have some candidates.
+func (k *checker) compiles(list ...*candidate) bool {
+	_, err := compile.Specification(k.with(list...).Proto())
+	return err == nil
 }
 
-// run sets the support and the exceptions of candidates, from the instances at some places, or from all if that is nil.
-func (k *checker) run(ctx context.Context, list []*candidate, places []int) error {
+// acceptable returns the candidates that a specification can have without a warning.
+func (k *checker) acceptable(list []*candidate) []*candidate {
+	if k.compiles(list...) && len(compile.Warnings(k.with(list...))) <= k.warnings {
+		return list
+	}
+	if len(list) <= 1 {
+		return nil
+	}
+	half := len(list) / 2
+	return slices.Concat(k.acceptable(list[:half]), k.acceptable(list[half:]))
+}
+
+// outcome is what a run says about instances.
+type outcome struct {
+	// flagged has the places of the instances whose steps deviate.
+	flagged map[int]bool
+	// forbidden has the instances with a forbidden step, and refused those that the judge did not take to their end.
+	forbidden, refused []Exception
+}
+
+func (o *outcome) add(place int, findings []logcheck.Finding) {
+	if slices.ContainsFunc(findings, func(f logcheck.Finding) bool { return f.Kind.Deviates() && !f.Existing }) {
+		o.flagged[place] = true
+	}
+	if i := slices.IndexFunc(findings, func(f logcheck.Finding) bool { return f.Kind == logcheck.Forbidden }); i >= 0 {
+		o.forbidden = append(o.forbidden, exceptionOf(&findings[i]))
+	}
+	if last := len(findings) - 1; last >= 0 && findings[last].Kind == logcheck.Refused {
+		o.refused = append(o.refused, exceptionOf(&findings[last]))
+	}
+}
+
+// run sets the support and the exceptions of candidates, from the instances at some places. If there are more rules than a
+// specification can have, the outcome is that of the last ones.
+func (k *checker) run(ctx context.Context, list []*candidate, places []int) (outcome, error) {
+	rules := only(list, isTimeout, false)
+	for ; len(rules) > spec.MaxRules; rules = rules[spec.MaxRules:] {
+		if _, err := k.runTogether(ctx, rules[:spec.MaxRules], places); err != nil {
+			return outcome{}, err
+		}
+	}
+	return k.runTogether(ctx, append(rules, only(list, isTimeout, true)...), places)
+}
+
+// maxJudges bounds the goroutines of a run, each of which gets at least judgeInstances.
+const maxJudges, judgeInstances = 4, 500
+
+// runTogether is run for the rules and then the timeouts of one specification.
+func (k *checker) runTogether(ctx context.Context, list []*candidate, places []int) (outcome, error) {
 	s := k.with(list...)
 	def, err := compile.Specification(s.Proto())
 	if err != nil {
-		return fmt.Errorf("check the proposed rules: %w", err)
+		return outcome{}, fmt.Errorf("check the proposed rules: %w", err)
 	}
-	judge, err := logcheck.NewPlanJudge(def)
-	if err != nil {
-		return fmt.Errorf("check the proposed rules: %w", err)
+	hearings := make([]hearing, min(maxJudges, runtime.GOMAXPROCS(0), max(1, len(places)/judgeInstances)))
+	for i := range hearings {
+		judge, err := logcheck.NewPlanJudge(def)
+		if err != nil {
+			return outcome{}, fmt.Errorf("check the proposed rules: %w", err)
+		}
+		hearings[i] = hearing{
+			judge: judge, initial: s.InitialState, list: list, evidence: make([]evidence, len(list)), passed: make([]uint64, len(s.Rules)),
+			ofBeginnings: slices.ContainsFunc(s.Rules, func(r spec.Rule) bool { return slices.Contains(r.Actions, spec.Initialisation) }),
+		}
 	}
-	read, rewrites := fields{}, false
-	for name := range s.Data {
-		read[name], rewrites = k.fields[name], rewrites || k.fields[name].reader != nil
-	}
-	n, progress := k.seen.Count, cmp.Or(k.seen.Progress, &Progress{})
-	if places != nil {
-		n = len(places)
-	}
-	for _, c := range list {
-		c.Support, c.Broken, c.Exceptions, c.Sampled = 0, 0, nil, n < k.seen.Count
-	}
+	progress := cmp.Or(k.seen.Progress, &Progress{})
 	progress.Done.Store(0)
-	progress.Total.Store(int64(n))
-	k.refused = 0
-	for i := 0; i < n && ctx.Err() == nil; i++ {
-		place := i
-		if places != nil {
-			place = places[i]
+	progress.Total.Store(int64(len(places)))
+	instance := k.instancesFor(s)
+	outcomes := make([]outcome, len(hearings))
+	var judges sync.WaitGroup
+	for i := range hearings {
+		outcomes[i].flagged = map[int]bool{}
+		judges.Go(func() {
+			for _, place := range places[i*len(places)/len(hearings) : (i+1)*len(places)/len(hearings)] {
+				if ctx.Err() != nil {
+					return
+				}
+				in := instance(place)
+				outcomes[i].add(place, hearings[i].hear(&in))
+				progress.Done.Add(1)
+			}
+		})
+	}
+	judges.Wait()
+	for n, c := range list {
+		var parts []*evidence
+		for i := range hearings {
+			parts = append(parts, &hearings[i].evidence[n])
 		}
+		c.settle(parts)
+		c.Sampled = len(places) < k.seen.Count
+	}
+	all := outcomes[0]
+	for _, o := range outcomes[1:] {
+		maps.Copy(all.flagged, o.flagged)
+		all.forbidden = append(all.forbidden, o.forbidden...)
+		all.refused = append(all.refused, o.refused...)
+	}
+	return all, ctx.Err()
+}
+
+// instancesFor returns Seen.Instance with the values that the rules of a specification will get.
+func (k *checker) instancesFor(s *spec.Specification) func(place int) Instance {
+	read := fields{}
+	rewrites := false
+	for name := range s.Data {
+		read[name] = k.fields[name]
+		rewrites = rewrites || read[name].reader != nil
+	}
+	if !rewrites {
+		return k.seen.Instance
+	}
+	return func(place int) Instance {
 		in := k.seen.Instance(place)
-		if rewrites {
-			in = read.rewritten(in)
-		}
-		k.judge(judge, list, &in)
-		progress.Done.Store(int64(i + 1))
+		k.readers.Lock()
+		defer k.readers.Unlock()
+		return read.rewritten(in)
 	}
-	return ctx.Err()
-}
-
-func (k *checker) judge(judge *logcheck.Judge, list []*candidate, in *Instance) {
-	findings := judge.CheckPlan(&in.Plan, in.Until)
-	if last := len(findings) - 1; last >= 0 && findings[last].Kind == logcheck.Refused {
-		if k.refused++; k.refused == 1 {
-			k.refusal = fmt.Sprintf("%q: %s", in.ID, findings[last].Reason)
-		}
-	}
-	// Of a past, Spex checks only the rules that read totals. For the others, its steps are played as if they came now.
-	var ofRows []logcheck.Finding
-	if len(in.Past.GetSteps()) > 0 {
-		ofRows = judge.CheckPlan(rowsAsSteps(&in.Plan), time.Time{})
-	}
-	for _, c := range list {
-		e, unchecked := c.exception(findings)
-		if e == nil && c.Require != "" && !c.totals {
-			if e, _ = c.exception(ofRows); e != nil {
-				e.Existing = true
-			}
-		}
-		if e != nil {
-			if c.Broken++; c.Broken <= MaxExceptions {
-				c.Exceptions = append(c.Exceptions, *e)
-			}
-		} else if !unchecked && c.appliesTo(&in.Plan, cmp.Or(in.Start.State, k.base.InitialState)) {
-			c.Support++
-		}
-	}
-}
-
-func rowsAsSteps(p *logcheck.Plan) *logcheck.Plan {
-	rows := &logcheck.Plan{Case: eventlog.Case{ID: p.ID, Meta: p.Meta}, Start: logcheck.Start{State: p.Start.State, Adopted: true}, After: 1}
-	for i, row := range p.Past.Steps {
-		rows.Events = append(rows.Events, eventlog.Event{Data: rules.Data(row.Data)})
-		rows.Steps = append(rows.Steps, logcheck.Step{Action: row.Action, To: p.Start.State, Event: i})
-	}
-	return rows
-}
-
-// exception returns the first finding against a candidate, or nil and whether it was unchecked.
-func (c *candidate) exception(findings []logcheck.Finding) (e *Exception, unchecked bool) {
-	for i := range findings {
-		switch f := &findings[i]; {
-		case c.form == timeoutForm && (f.Kind != logcheck.Timeout || f.Step.To != c.State), c.form != timeoutForm && f.Rule != c.Name:
-		case f.Kind == logcheck.Unchecked:
-			unchecked = true
-		default:
-			return &Exception{ID: f.Case, Line: f.Line, Existing: f.Existing, Reason: f.Reason}, false
-		}
-	}
-	return nil, unchecked
-}
-
-// appliesTo reports whether an instance had a step that a condition is about, met a deadline, or left the state of a timeout.
-// first is the state in which it begins.
-func (c *candidate) appliesTo(p *logcheck.Plan, first string) bool {
-	waits, ready := c.form == timeoutForm && first == c.State, c.after == ""
-	for _, st := range p.Steps {
-		action := cmp.Or(st.Action, st.To)
-		switch {
-		case c.form == timeoutForm:
-			if waits && st.To != c.State {
-				return true
-			}
-			waits = st.To == c.State
-		case waits && slices.Contains(c.Expect, action):
-			return true
-		case !slices.Contains(c.Actions, action):
-		case c.Require != "":
-			if ready {
-				return true
-			}
-		case c.opens == nil, c.opens.field == nil && st.To == c.opens.value:
-			waits = true
-		case c.opens.field != nil:
-			waits = strings.EqualFold(p.Meta[c.opens.field.name], c.opens.value)
-		}
-		ready = ready || action == c.after
-	}
-	for _, row := range p.Past.GetSteps() {
-		if c.Require != "" && c.after == "" && c.form != balanceForm && c.form != earlierForm && slices.Contains(c.Actions, row.Action) {
-			return true
-		}
-	}
-	return false
 }

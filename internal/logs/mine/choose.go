@@ -163,22 +163,3 @@ func ranked(found []*candidate) (list []*candidate) {
 	}
 	return append(list, found...)
 }
-
-// choose returns the strongest rules and timeouts that hold. A log gives each step all fields that rules read, so these are bounded too.
-func choose(found []*candidate) (chosen []*candidate) {
-	var read []*field
-	taken := map[bool]int{}
-	for _, c := range ranked(found) {
-		with, isTimeout := slices.Clone(read), c.form == timeoutForm
-		for _, f := range c.fields {
-			if !slices.Contains(with, f) {
-				with = append(with, f)
-			}
-		}
-		if c.grade() == holds && (c.hint != nil || taken[isTimeout] < MaxProposed) && len(with) <= spec.MaxDataFields {
-			chosen, read = append(chosen, c), with
-			taken[isTimeout]++
-		}
-	}
-	return chosen
-}

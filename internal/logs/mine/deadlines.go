@@ -248,6 +248,7 @@ func (e *expectation) candidate() *candidate {
 	c.Within, c.opens, c.limit, c.old = e.limit.String(), e.opens, e.seconds, e.tally
 	says := "after %s, " + plainList(c.Expect, "or") + " follows within " + c.Within
 	if e.due != nil {
+		c.due = e.due
 		root, whose := "data", "its "+plain(e.due.name)
 		if e.ofMeta {
 			root, whose = "meta", "the "+plain(e.due.name)+" of the instance"

@@ -4,18 +4,22 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/spec"
 )
 
 const (
-	// MaxProposed bounds the rules of a Draft, and again its timeouts.
-	MaxProposed = 12
+	// strongest is the number of rules that a reader is asked to look at first.
+	strongest = 12
+	// maxNearly bounds the mined rules and timeouts that are checked although they have too many exceptions.
+	maxNearly = 24
 	// MinSupport is the number of instances that a rule needs.
 	MinSupport = 30
 	// MaxExceptions bounds the exceptions that a Rule lists.
@@ -26,10 +30,16 @@ const (
 type Draft struct {
 	Spec *spec.Specification
 	// Text is the YAML of Spec, with comments.
-	Text     []byte
+	Text []byte
+	// HeldOut is the promise about future instances. Sureness is only about transitions, and counts steps.
+	HeldOut  HeldOut
 	Sureness Sureness
-	// Rules and Timeouts are those of Spec. Rules begins with the strongest. Others stand in Text as comments: they are weaker, or have
-	// too many exceptions.
+	// Rare has the transitions that may be bugs, the rarest first.
+	Rare []RareTransition
+	// Forbidden has the first MaxExceptions of the instances with a step that Spec does not allow.
+	Forbidden []Exception
+	// Rules and Timeouts are those of Spec. Rules begins with the strongest. Others stand in Text as comments: they have too many
+	// exceptions, are doubted, or have no room.
 	Rules, Timeouts, Others []Rule
 	// Instances counts those that the rules were checked against.
 	Instances int
@@ -49,6 +59,12 @@ type Rule struct {
 	Says string
 	// Support counts the instances in which it held, and Broken those in which it did not.
 	Support, Broken int
+	// Unchecked counts the instances that lack a value which it needs.
+	Unchecked int
+	// Waits is nil unless it is a deadline or a timeout, and a wait has ended.
+	Waits *Waits
+	// NoRoom is the limit that keeps it out of the specification although it holds, and else empty.
+	NoRoom string
 	// Sampled is set if these count only a sample of the instances. That is never so for what is proposed.
 	Sampled bool
 	// Exceptions has the first MaxExceptions of Broken.
@@ -75,7 +91,7 @@ type Instance struct {
 
 // Seen is what rules are mined from.
 type Seen struct {
-	// Count is the number of instances, and Instance returns one. The miner does not change it.
+	// Count is the number of instances, and Instance returns one. The miner calls it concurrently, and does not change the result.
 	Count    int
 	Instance func(i int) Instance
 	// Notation says how times and amounts are written.
@@ -87,53 +103,159 @@ type Seen struct {
 	mayHave func(i int, test func(action string) bool) bool
 	// copied has the fields of the metadata that each step repeats.
 	copied []string
+	// widths is nil if every step is within the limits of data already.
+	widths widths
+	// ignored has the fields that no rule may read.
+	ignored []string
 }
 
 // Progress counts the instances that the last check has judged. It may be read meanwhile.
 type Progress struct{ Done, Total atomic.Int64 }
 
-// AddRules adds the rules and timeouts that held to a draft that has only transitions.
-func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
-	s := newSample(d.Spec, seen)
-	found := seen.Advice.advised(s.candidates(), s.fields)
-	c := checker{base: d.Spec, seen: seen, fields: s.fields}
-	found = c.acceptable(ranked(found))
-	d.Notes = append(d.Notes, seen.Advice.unfit(found)...)
-	if err := c.run(ctx, found, s.chosen); err != nil {
-		return err
+// NewDraft returns the draft of a specification that has only transitions. Unless seen is nil, it adds the rules and timeouts that held.
+func NewDraft(ctx context.Context, base *spec.Specification, traffic *Traffic, seen *Seen) (*Draft, error) {
+	plain, err := base.YAML()
+	if err != nil {
+		return nil, err
 	}
-	found = withoutHinted(slices.DeleteFunc(found, func(c *candidate) bool { return c.grade() == refuted }))
-	proposed := choose(found)
-	if len(s.chosen) < seen.Count {
-		if err := c.run(ctx, proposed, nil); err != nil {
-			return err
+	d := &Draft{Spec: base, Sureness: traffic.sureness(), Rare: traffic.rare(base)}
+	flagged := traffic.flagged()
+	d.HeldOut = HeldOut{Instances: traffic.Instances, Flagged: len(flagged)}
+	if seen != nil {
+		d.HeldOut, err = holdOut(ctx, base, *seen, flagged)
+		if err != nil {
+			return nil, err
 		}
-		proposed = ranked(slices.DeleteFunc(proposed, func(c *candidate) bool { return c.grade() != holds }))
+		if err := d.addRules(ctx, traffic, *seen); err != nil {
+			return nil, err
+		}
 	}
-	implied := s.impliedTimeouts(proposed)
-	isImplied := func(c *candidate) bool { return slices.Contains(implied, c) }
-	found, proposed = slices.DeleteFunc(found, isImplied), slices.DeleteFunc(proposed, isImplied)
-	d.Instances = seen.Count
-	if seen.Count < MinSupport {
-		d.Notes = append(d.Notes, fmt.Sprintf("a rule needs %d instances, and there are only %d", MinSupport, seen.Count))
+	d.Forbidden = traffic.examples
+	if n := len(traffic.forbidden); n > 0 {
+		d.notef("the draft forbids a step of %s, first %s", wording.Count(n, "instance"), d.Forbidden[0])
 	}
-	if c.refused > 0 {
-		d.Notes = append(d.Notes, fmt.Sprintf("%s could not be checked to the end, such as %s", wording.Count(c.refused, "instance"), c.refusal))
-	}
-	others := slices.DeleteFunc(found, func(c *candidate) bool { return c.grade() == refuted || slices.Contains(proposed, c) })
-	return d.write(c.with, proposed, seen.Advice.shortened(others))
+	d.Text = append(d.transitionsText(plain, traffic), d.Text...)
+	return d, nil
 }
 
-// candidates runs all finders.
-func (s *sample) candidates() (found []*candidate) {
-	for _, a := range s.actions {
-		found = append(found, s.once(a)...)
+func (d *Draft) notef(format string, args ...any) {
+	d.Notes = append(d.Notes, fmt.Sprintf(format, args...))
+}
+
+// search finds candidates in a sample, and has the judge check them on it. The sample lacks the instances at some sorted places.
+func search(ctx context.Context, base *spec.Specification, seen Seen, heldOut []int) (*checker, []*candidate, error) {
+	k := &checker{base: base, seen: seen, sample: newSample(base, seen, heldOut), warnings: len(compile.Warnings(base)), joined: map[string]*candidate{}}
+	var found []*candidate
+	names := map[string]bool{}
+	weak := 0
+	for _, c := range ranked(seen.Advice.advised(k.candidates(seen.Advice.OnlyTimes), k.fields)) {
+		if c.hint == nil && c.grade() != holds {
+			weak++
+			if weak > maxNearly || heldOut != nil {
+				continue
+			}
+		}
+		c.name(names)
+		names[c.Name] = true
+		found = append(found, c)
 	}
-	for _, a := range s.actions {
-		if len(a.instances) >= MinSupport {
-			found = slices.Concat(found, s.amounts(a), s.sameValues(a), s.onlyFor(a), s.deadline(a))
+	found = k.acceptable(found)
+	_, err := k.run(ctx, found, k.chosen)
+	return k, found, err
+}
+
+// confirm checks on all instances what is to be proposed, and returns the results of fit. A rule that fails makes room for another,
+// and the conditions of a joined rule that fails are checked one by one.
+func (k *checker) confirm(ctx context.Context, found []*candidate) (proposed, left []*candidate, result outcome, err error) {
+	all := make([]int, k.seen.Count)
+	for i := range all {
+		all[i] = i
+	}
+	for first := true; ; first = false {
+		proposed, left = k.fit(found)
+		var open []*candidate
+		for _, c := range proposed {
+			if c.Broken > 0 {
+				open = append(open, c.parts...)
+			}
+			open = append(open, c)
+		}
+		if first { // a sample may have too few instances for a hint, or too many exceptions
+			open = append(open, only(found, func(c *candidate) bool { return c.Hinted && c.grade() != holds }, true)...)
+		}
+		open = only(open, func(c *candidate) bool { return c.Sampled }, true)
+		if len(open) == 0 && !first {
+			return proposed, left, result, nil
+		}
+		result, err = k.run(ctx, open, all)
+		if err != nil {
+			return nil, nil, result, err
 		}
 	}
-	found = s.withoutImplied(slices.Concat(found, s.earlierSteps(), s.timeouts()))
+}
+
+// addRules adds the rules and timeouts that held, and sets Text to their YAML.
+func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error {
+	k, found, err := search(ctx, d.Spec, seen, nil)
+	if err != nil {
+		return err
+	}
+	proposed, left, result, err := k.confirm(ctx, found)
+	if err != nil {
+		return err
+	}
+	for _, e := range result.forbidden {
+		traffic.forbid(e)
+	}
+	d.Instances = seen.Count
+	d.Notes = seen.Advice.unfit(found)
+	if seen.Count < MinSupport {
+		d.notef("a rule needs %d instances, and there are only %d", MinSupport, seen.Count)
+	}
+	if refused := result.refused; len(refused) > 0 {
+		d.notef("%s could not be checked to the end, such as %q: %s", wording.Count(len(refused), "instance"), refused[0].ID, refused[0].Reason)
+	}
+	d.noteLeft(left)
+	implied := k.impliedTimeouts(proposed)
+	proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return slices.Contains(implied, c) })
+	others := only(withoutHinted(found), func(c *candidate) bool { return c.grade() == nearly }, true)
+	return d.write(k.with, proposed, append(left, seen.Advice.shortened(others)...))
+}
+
+// noteLeft names the rules that have no room, with a note for each limit.
+func (d *Draft) noteLeft(left []*candidate) {
+	var names []string
+	for i, c := range left {
+		names = append(names, c.Name)
+		if i+1 < len(left) && left[i+1].NoRoom == c.NoRoom {
+			continue
+		}
+		list := strings.Join(names[:min(len(names), maxNamed)], ", ")
+		if len(names) > maxNamed {
+			list += " and more"
+		}
+		d.notef("no room for %s that held, since %s: see the comments for %s", wording.Count(len(names), "rule"), c.NoRoom, list)
+		names = nil
+	}
+}
+
+// candidates runs all finders, or only those of deadlines and timeouts.
+func (s *sample) candidates(onlyTimes bool) []*candidate {
+	var conditions, times []*candidate
+	for _, a := range s.actions {
+		conditions = append(conditions, s.once(a)...)
+	}
+	frequent := slices.DeleteFunc(slices.Clone(s.actions), func(a *action) bool { return len(a.instances) < MinSupport })
+	for _, a := range frequent {
+		times = append(times, s.deadline(a)...)
+	}
+	times = append(times, s.timeouts()...)
+	if onlyTimes {
+		return s.withoutImplied(times)
+	}
+	for _, a := range frequent {
+		conditions = slices.Concat(conditions, s.amounts(a), s.sameValues(a), s.onlyFor(a))
+	}
+	found := s.withoutImplied(slices.Concat(conditions, s.earlierSteps(), times))
 	return slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())
 }

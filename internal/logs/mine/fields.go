@@ -64,10 +64,13 @@ func (f *field) sorts() bool {
 	return (f.kind == textType || f.kind == boolType) && len(f.values) > 1 && len(f.values) <= fewValues
 }
 
-// decide sets the type that nearly all values have.
-func (f *field) decide(values *eventlog.Values) {
+// decide sets the type that nearly all values have, unless a type is declared.
+func (f *field) decide(values *eventlog.Values, declared typesv1.DataType) {
 	f.kind = textType
 	for _, kind := range []typesv1.DataType{numberType, timeType, durationType, boolType} {
+		if declared != 0 && kind != declared {
+			continue
+		}
 		reader, bad, rewritten := values.Field(f.name, kind), 0, false
 		for _, text := range f.values {
 			read, _ := reader.Read(text, false) // an ambiguous amount is not valid
@@ -77,7 +80,7 @@ func (f *field) decide(values *eventlog.Values) {
 				}
 			}
 		}
-		if bad <= len(f.values)/nearlyShare {
+		if bad <= len(f.values)/nearlyShare || kind == declared {
 			if f.kind = kind; rewritten {
 				f.reader = reader
 			}
@@ -118,13 +121,20 @@ func (f *field) cell(text string) cell {
 			}
 		}
 	case timeType:
-		if t, err := time.Parse(time.RFC3339, strings.Replace(c.text, " ", "T", 1)); err == nil {
-			c.n = seconds(t)
-		}
+		c.n = secondsIn(c.text)
 	case boolType:
 		c.text = strings.ToLower(c.text)
 	}
 	return c
+}
+
+// secondsIn returns the time in a text that rules can read, or else absent.
+func secondsIn(text string) float64 {
+	t, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1))
+	if err != nil {
+		return absent
+	}
+	return seconds(t)
 }
 
 // cells are the values of a step, or the metadata of an instance.
@@ -169,10 +179,17 @@ func fieldsOf(instances []Instance, seen Seen) fields {
 			}
 		}
 	}
+	declared := seen.Advice.types()
+	for name := range declared {
+		see(name, "")
+	}
+	for _, name := range seen.ignored {
+		delete(distinct, name)
+	}
 	all, values := fields{}, eventlog.NewValues(seen.Notation)
 	for name, texts := range distinct {
 		f := &field{name: name, values: slices.Sorted(maps.Keys(texts)), copied: slices.Contains(seen.copied, name)}
-		f.decide(values)
+		f.decide(values, declared[name])
 		all[name] = f
 	}
 	return all
@@ -180,7 +197,11 @@ func fieldsOf(instances []Instance, seen Seen) fields {
 
 func (all fields) cells(d rules.Data) (list cells) {
 	for name, text := range d.All() {
-		if c := all[name].cell(text); c.text != "" {
+		f := all[name]
+		if f == nil {
+			continue
+		}
+		if c := f.cell(text); c.text != "" {
 			list = append(list, c)
 		}
 	}

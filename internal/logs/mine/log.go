@@ -1,6 +1,7 @@
 package mine
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // LogOptions say what FromLog discovers.
@@ -32,20 +34,21 @@ type LogOptions struct {
 // FromLog discovers a specification in a log that has not been read yet.
 func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, error) {
 	var kept keptCases
-	cases := log.Cases()
+	traffic := &Traffic{Uses: map[spec.Transition]Use{}}
+	cases := traffic.count(log.Cases())
 	if o.Rules {
 		log.ReadAllFields()
 		cases = kept.keep(ctx, cases)
 	}
-	s, counts, err := eventlog.Discover(o.Name, cases)
+	s, _, err := eventlog.Discover(o.Name, cases)
 	if err != nil {
 		return nil, err
 	}
 	// The specification describes the whole log, so the model has nothing left to learn.
 	s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
-	d := &Draft{Spec: s, Sureness: SurenessOf(maps.Values(counts))}
-	if d.Text, err = s.YAML(); err != nil || !o.Rules {
-		return d, err
+	traffic.nameInitial(s.InitialState)
+	if !o.Rules {
+		return NewDraft(ctx, s, traffic, nil)
 	}
 	if o.Read != nil {
 		o.Read()
@@ -60,10 +63,46 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	}
 	end := slices.MinFunc([]time.Time{log.Latest(), o.Now}, time.Time.Compare)
 	kept.findCopied()
-	return d, d.AddRules(ctx, Seen{
+	return NewDraft(ctx, s, traffic, &Seen{
 		Count: len(kept.cases), Instance: func(i int) Instance { return Instance{reading.Plan(kept.at(i)), end} },
-		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has,
+		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has, widths: kept.widths,
 	})
+}
+
+// count counts the transitions of the cases that pass through it, as eventlog.Discover finds them. The initial state is "" until
+// nameInitial.
+func (t *Traffic) count(cases iter.Seq2[eventlog.Case, error]) iter.Seq2[eventlog.Case, error] {
+	return func(yield func(eventlog.Case, error) bool) {
+		for c, err := range cases {
+			t.Instances++
+			state := ""
+			if c.Begin != nil {
+				state = c.Begin.State
+			}
+			for i := range c.Events {
+				e := &c.Events[i]
+				taken := spec.Transition{From: cmp.Or(e.From, state), Action: e.Activity, To: e.State}
+				if state != "" && taken.From != state {
+					t.Miss(c.ID, e.Line, state, taken.From)
+				}
+				t.Uses[taken] = t.Uses[taken].With(c.ID, e.Line)
+				state = e.State
+			}
+			if !yield(c, err) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Traffic) nameInitial(state string) {
+	for taken, u := range t.Uses {
+		if taken.From == "" {
+			delete(t.Uses, taken)
+			taken.From = state
+			t.Uses[taken] = u.Plus(t.Uses[taken])
+		}
+	}
 }
 
 // keptCases has the cases of a log in a third of their usual memory.
@@ -75,6 +114,7 @@ type keptCases struct {
 	room []keptEvent
 	// copied has the columns that are the same in all events of a case. They are its metadata too.
 	copied []string
+	widths widths
 }
 
 type keptCase struct {
@@ -109,6 +149,7 @@ func (k *keptCases) number(name string) uint32 {
 // keep keeps the cases that pass through it.
 func (k *keptCases) keep(ctx context.Context, cases iter.Seq2[eventlog.Case, error]) iter.Seq2[eventlog.Case, error] {
 	const page = 4096
+	k.widths = widths{}
 	k.names, k.numbers = []string{""}, map[string]uint32{}
 	return func(yield func(eventlog.Case, error) bool) {
 		for c, err := range cases {
@@ -121,6 +162,7 @@ func (k *keptCases) keep(ctx context.Context, cases iter.Seq2[eventlog.Case, err
 			}
 			for i := range c.Events {
 				e := &c.Events[i]
+				k.widths.add(e.Activity, e.Data)
 				k.room[i] = keptEvent{k.number(e.Activity), k.number(e.State), k.number(e.From), uint32(e.Line), e.Time.Unix() - zeroSeconds, int32(e.Time.Nanosecond()), e.Data}
 			}
 			k.cases, k.room = append(k.cases, keptCase{c.ID, c.Begin, rules.DataOf(c.Meta), k.room[:n]}), k.room[n:]

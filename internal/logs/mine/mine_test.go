@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/spec"
 )
 
 var began = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -81,7 +82,7 @@ func mined(t *testing.T, text string) *Draft {
 	if want, _ := d.Spec.YAML(); string(got) != string(want) {
 		t.Errorf("the text says\n%s\nand the specification\n%s", got, want)
 	}
-	if warnings := compile.Warnings(s); len(warnings) > 0 || len(s.Rules) > MaxProposed {
+	if warnings := compile.Warnings(s); len(warnings) > 0 {
 		t.Errorf("%d rules, warnings %q", len(s.Rules), warnings)
 	}
 	def, _ := compile.Specification(s.Proto())
@@ -320,7 +321,7 @@ func TestChanceMakesNoRule(t *testing.T) {
 func TestLongCases(t *testing.T) {
 	s := (&sample{}).pick(Seen{Count: 50, Instance: func(int) Instance {
 		return Instance{Plan: logcheck.Plan{Steps: make([]logcheck.Step, sampleSteps/10)}}
-	}})
+	}}, nil)
 	if len(s) != 50 {
 		t.Errorf("the sample has %d of 50", len(s))
 	}
@@ -353,7 +354,11 @@ func TestSureness(t *testing.T) {
 		"expect under 0.05% of future steps to be new: no transition was seen only once in 2,000 steps": {2000},
 		"no transition was seen, so expect every step to be new":                                        nil,
 	} {
-		if s := SurenessOf(slices.Values(counts)); s.String() != want || s.NewShare() <= 0 || s.NewShare() > 1 {
+		traffic := Traffic{Uses: map[spec.Transition]Use{}}
+		for i, n := range counts {
+			traffic.Uses[spec.Transition{Action: fmt.Sprint(i)}] = Use{Count: n}
+		}
+		if s := traffic.sureness(); s.String() != want || s.NewShare() <= 0 || s.NewShare() > 1 {
 			t.Errorf("%v: %v, %v", counts, s, s.NewShare())
 		}
 	}

@@ -1,10 +1,5 @@
 package mine
 
-import (
-	"slices"
-	"strings"
-)
-
 // signs are what an amount may be compared with 0 by, the strictest first.
 var signs = []struct {
 	operator, words string
@@ -45,30 +40,5 @@ func (s *sample) presence() (found []*candidate) {
 			found = append(found, c)
 		}
 	}
-	return joined(merged(found))
-}
-
-// maxJoined bounds the fields that one rule asks for.
-const maxJoined = 4
-
-// joined makes one rule of those that only ask for a field, if they are about the same actions.
-func joined(found []*candidate) (list []*candidate) {
-	bare := func(c *candidate) bool { return strings.HasSuffix(c.Require, ")") && c.Broken == 0 }
-	for _, c := range found {
-		i := slices.IndexFunc(list, func(o *candidate) bool {
-			return bare(c) && bare(o) && slices.Equal(o.Actions, c.Actions) && len(o.fields) < maxJoined
-		})
-		if i < 0 {
-			list = append(list, c)
-			continue
-		}
-		o := list[i]
-		o.about, o.fields, o.Require = "fields", append(o.fields, c.fields...), o.Require+" && "+c.Require
-		var names []string
-		for _, f := range o.fields {
-			names = append(names, f.name)
-		}
-		o.says = "Each %s has its " + plainList(names, "and") + "."
-	}
-	return list
+	return merged(found)
 }

@@ -90,9 +90,9 @@ func seconds(t time.Time) float64 {
 	return float64(t.Unix()) + float64(t.Nanosecond())/1e9
 }
 
-func newSample(base *spec.Specification, seen Seen) *sample {
+func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
 	s := &sample{graph: newGraph(base), tick: math.Inf(1)}
-	picked := s.pick(seen)
+	picked := s.pick(seen, heldOut)
 	s.fields = fieldsOf(picked, seen)
 	actions := map[string]*action{}
 	for _, name := range base.Actions() {
@@ -117,7 +117,7 @@ func newSample(base *spec.Specification, seen Seen) *sample {
 }
 
 // pick chooses instances at random, but the same in each run, as long as one of their actions or their first state needs more.
-func (s *sample) pick(seen Seen) (picked []Instance) {
+func (s *sample) pick(seen Seen, heldOut []int) (picked []Instance) {
 	have, steps := map[string]int{}, 0
 	var names []string
 	needed := func(name string) bool {
@@ -128,6 +128,9 @@ func (s *sample) pick(seen Seen) (picked []Instance) {
 			break
 		}
 		if seen.mayHave != nil && !seen.mayHave(i, needed) {
+			continue
+		}
+		if _, is := slices.BinarySearch(heldOut, i); is {
 			continue
 		}
 		in := seen.Instance(i)

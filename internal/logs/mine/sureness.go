@@ -2,9 +2,6 @@ package mine
 
 import (
 	"fmt"
-	"iter"
-	"math"
-	"strconv"
 
 	"github.com/spexio/spex/internal/text/wording"
 )
@@ -15,10 +12,10 @@ type Sureness struct {
 	Steps, Once int64
 }
 
-// SurenessOf takes how often each transition was seen.
-func SurenessOf(counts iter.Seq[int64]) (s Sureness) {
-	for n := range counts {
-		if s.Steps += n; n == 1 {
+func (t *Traffic) sureness() (s Sureness) {
+	for _, u := range t.Uses {
+		s.Steps += u.Count
+		if u.Count == 1 {
 			s.Once++
 		}
 	}
@@ -47,10 +44,4 @@ func (s Sureness) String() string {
 		return fmt.Sprintf("expect about %s of future steps to be new: 1 transition was seen only once in %s", percent(s.NewShare()), steps)
 	}
 	return fmt.Sprintf("expect about %s of future steps to be new: %s were seen only once in %s", percent(s.NewShare()), wording.Count(uint64(s.Once), "transition"), steps)
-}
-
-// percent writes a positive share with two digits.
-func percent(share float64) string {
-	scale := math.Pow(10, max(0, 1-math.Floor(math.Log10(100*share))))
-	return strconv.FormatFloat(math.Round(100*share*scale)/scale, 'f', -1, 64) + "%"
 }

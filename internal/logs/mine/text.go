@@ -59,6 +59,13 @@ func (c *candidate) name(taken map[string]bool) {
 // describe sets the description, once the support is known.
 func (c *candidate) describe() {
 	switch n := len(c.Actions); {
+	case c.parts != nil:
+		var sentences []string
+		for _, part := range c.parts {
+			part.describe()
+			sentences = append(sentences, part.Says)
+		}
+		c.Says = strings.Join(sentences, " ")
 	case c.hint != nil:
 		c.Says = c.hint.Description + "."
 	case n == 0:
@@ -69,8 +76,16 @@ func (c *candidate) describe() {
 		c.Says = fmt.Sprintf(c.says, strings.ReplaceAll(plainList(c.Actions, "or"), "%%", "%"))
 	}
 	if c.Description = c.Says; c.Support+c.Broken > 0 {
-		c.Description += " " + c.Held()
+		c.Description += " " + c.evidence()
 	}
+}
+
+// evidence returns the support and the waits as sentences.
+func (r *Rule) evidence() string {
+	if r.Waits == nil {
+		return r.Held()
+	}
+	return r.Held() + " " + r.Waits.String()
 }
 
 // Held returns the support as a sentence.
@@ -116,7 +131,6 @@ func (d *Draft) write(with func(...*candidate) *spec.Specification, proposed, ot
 		t.Reset()
 		fmt.Fprintf(&t, "# No rule or timeout held in enough of %s.\n", wording.Count(d.Instances, "instance"))
 	}
-	isTimeout := func(c *candidate) bool { return c.form == timeoutForm }
 	t.section("timeouts", only(proposed, isTimeout, true), only(others, isTimeout, true))
 	t.data(d.Spec, with(others...))
 	t.section("rules", only(proposed, isTimeout, false), only(others, isTimeout, false))
@@ -130,7 +144,7 @@ func (d *Draft) write(with func(...*candidate) *spec.Specification, proposed, ot
 	for _, c := range others {
 		d.Others = append(d.Others, c.Rule)
 	}
-	d.Text = fmt.Appendf(nil, "%s# For these transitions, %s.\n\n%s", d.Text, d.Sureness, t.Bytes())
+	d.Text = append([]byte("\n"), t.Bytes()...)
 	return t.err
 }
 
@@ -169,28 +183,51 @@ func (t *text) heading(name string, active, all int) {
 
 func (t *text) section(heading string, proposed, others []*candidate) {
 	t.heading(heading, len(proposed), len(proposed)+len(others))
+	lastTitle := ""
 	for i, c := range slices.Concat(proposed, others) {
+		title := ""
+		switch {
+		case i >= len(proposed) && c.NoRoom != "":
+			title = "Not switched on: these held, but " + c.NoRoom + "."
+		case i >= len(proposed):
+			title = "Not switched on: these have too many exceptions, or too little evidence."
+		case i >= strongest && !isTimeout(c) && !c.Hinted:
+			title = "The rules above say the most. The following rules held too, and are checked as well."
+		}
+		if title != lastTitle {
+			t.WriteString("  # " + title + "\n")
+			lastTitle = title
+		}
 		indent := "  "
 		if i >= len(proposed) {
-			if indent = "  # "; i == len(proposed) {
-				t.WriteString("  # Not proposed: these are weaker, or have more exceptions.\n")
-			}
+			indent = "  # "
 		}
 		for _, line := range t.lines(t.with(c), heading) {
 			if c.form == timeoutForm {
-				line = strings.TrimSuffix(line, "\n") + "  # " + c.Held() + "\n"
+				line = strings.TrimSuffix(line, "\n") + "  # " + c.evidence() + "\n"
 			}
 			t.WriteString(indent + line[len("  "):])
 		}
-		named := c.Exceptions[:min(len(c.Exceptions), maxNamed)]
-		for _, e := range named {
-			fmt.Fprintf(t, "%s  # not in %s\n", indent, termtext.Visible(strings.Join(strings.Fields(e.String()), " ")))
-		}
-		if more := c.Broken - len(named); more > 0 {
-			fmt.Fprintf(t, "%s  # nor in %d more\n", indent, more)
+		writeExceptions(&t.Buffer, indent+"  ", c.Exceptions, c.Broken)
+		if c.Unchecked > 0 {
+			fmt.Fprintf(t, "%s  # unchecked in %s, where a value is unknown\n", indent, wording.Count(c.Unchecked, "other instance"))
 		}
 	}
 }
+
+// writeExceptions writes the first of so many exceptions as comments.
+func writeExceptions(out *bytes.Buffer, indent string, first []Exception, all int) {
+	explained := min(len(first), maxNamed)
+	for _, e := range first[:explained] {
+		fmt.Fprintf(out, "%s# not in %s\n", indent, oneLine(e.String()))
+	}
+	if more := all - explained; more > 0 {
+		fmt.Fprintf(out, "%s# nor in %d more\n", indent, more)
+	}
+}
+
+// oneLine makes a text fit for a comment.
+func oneLine(text string) string { return termtext.Visible(strings.Join(strings.Fields(text), " ")) }
 
 // data declares the fields of the proposed rules, and as comments those that only the others read.
 func (t *text) data(proposed, others *spec.Specification) {

@@ -17,6 +17,30 @@ const (
 	shortestLimit = 60
 )
 
+// Waits sums up how long instances waited for a step that came, in time or not. If a deadline counts from the time in a field, so do they.
+type Waits struct{ Median, Longest time.Duration }
+
+// String returns the waits as a sentence.
+func (w Waits) String() string {
+	return "The median wait was " + roughly(w.Median) + ", and the longest " + roughly(w.Longest) + "."
+}
+
+func durationOf(seconds float64) time.Duration {
+	return time.Duration(min(seconds, maxLimit.Seconds()) * float64(time.Second)).Round(time.Millisecond)
+}
+
+// roughly writes a duration in one unit.
+func roughly(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return d.String()
+	case d < time.Minute:
+		return d.Round(time.Second / 10).String()
+	}
+	size, name := unitOf(d.Seconds())
+	return strconv.FormatFloat(math.Round(10*d.Seconds()/size)/10, 'f', -1, 64) + name
+}
+
 // wait is the time that an instance waited for a step, in seconds. It is still waiting unless met is set.
 type wait struct {
 	instance int

@@ -1,0 +1,78 @@
+package ingest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/logs/mine"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// Forty orders exist, and sixty begin and are paid. The text in kind looks like a number.
+func TestEveryHintThatHoldsIsProposed(t *testing.T) {
+	for _, count := range []int{60, 80} {
+		advice := mine.Advice{OnlyTimes: true, Hints: []mine.Hint{{
+			Rule:  spec.Rule{Name: "selected", Actions: []string{"paid"}, When: `data.kind == "1"`, Require: "data.sure"},
+			Texts: []string{"kind"}, Bools: []string{"sure"}, Needs: 1, OneIn: 100,
+		}}}
+		meta := map[string]string{}
+		for n := range count {
+			name := fmt.Sprint("f", n%30)
+			meta[name] = "100"
+			rule := spec.Rule{Name: fmt.Sprint("h", n), Actions: []string{spec.Initialisation}, Require: fmt.Sprintf("meta.%s > %d", name, n)}
+			advice.Hints = append(advice.Hints, mine.Hint{Rule: rule, Numbers: []string{name}, Needs: 1, OneIn: 100})
+		}
+		var steps []*request
+		for n := range 100 {
+			id := fmt.Sprint("o", n)
+			if n < 40 {
+				steps = append(steps, &request{Id: id, ToState: "paid", Snapshot: true, Meta: meta})
+				continue
+			}
+			data := map[string]string{"kind": fmt.Sprint(n % 3), "sure": "true"}
+			steps = append(steps, &request{Id: id, ToState: "new", Begins: true, Meta: meta}, &request{Id: id, ToState: "paid", Data: data})
+		}
+		d, got := advisedDraftOf(t, Advice{Advice: advice}, steps)
+		if !strings.HasPrefix(got, "data.sure (20)\nmeta.f0 > 0 (100)\n") || strings.Count(got, "meta.") != count {
+			t.Errorf("%d hints give\n%s", count, got)
+		}
+		if len(d.Rules) != min(count+1, spec.MaxRules) {
+			t.Errorf("%d hints give %d rules", count, len(d.Rules))
+		}
+	}
+}
+
+func TestPromiseOfADiscovery(t *testing.T) {
+	steps := func(active int) (steps []*request) {
+		for n := range 300 {
+			id := fmt.Sprint("o", n)
+			steps = append(steps, &request{Id: id, ToState: "new", Snapshot: true})
+			if n < active {
+				steps = append(steps, &request{Id: id, Action: "note", Once: &typesv1.Once{Key: 1}, Data: amount(n)}, &request{Id: id, ToState: "paid"})
+			}
+		}
+		return append(steps, &request{Id: "o1", ToState: "new"}, &request{Id: "o2", Action: "note", Once: &typesv1.Once{Key: 2}, Data: amount(1)})
+	}
+	hint := mine.Hint{Rule: spec.Rule{Name: "positive", Actions: []string{"note"}, Require: "data.amount > 0"}, Numbers: []string{"amount"}, OneIn: 10}
+	advice := Advice{Advice: mine.Advice{OnlyTimes: true, Hints: []mine.Hint{hint}}}
+	d, _ := advisedDraftOf(t, advice, steps(100))
+	rare := []mine.RareTransition{
+		{Transition: spec.Transition{From: "paid", Action: "new", To: "new"}, Count: 1, Example: "o1"},
+		{Transition: spec.Transition{From: "paid", Action: "note", To: "paid"}, Count: 1, Example: "o2"},
+	}
+	if d.HeldOut != (mine.HeldOut{Instances: 100, Flagged: 3}) || !slices.Equal(d.Rare, rare) {
+		t.Errorf("a rule, a transition and a stay each flag one instance: %v, %v", d.HeldOut, d.Rare)
+	}
+	advice.Stays = func(*spec.Specification, map[string]map[string]int64) []spec.Stay {
+		return []spec.Stay{{Actions: []string{"note"}}}
+	}
+	if d, _ := advisedDraftOf(t, advice, steps(100)); d.HeldOut.Flagged != 2 || !slices.Equal(d.Rare, rare[:1]) {
+		t.Errorf("every state allows the stay: %v, %v", d.HeldOut, d.Rare)
+	}
+	if d, _ := advisedDraftOf(t, advice, steps(10)); d.HeldOut.Promises() || d.HeldOut.Instances != 10 {
+		t.Errorf("adopted instances prove nothing: %v", d.HeldOut)
+	}
+}

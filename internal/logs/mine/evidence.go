@@ -1,0 +1,242 @@
+package mine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/spec"
+)
+
+// evidence is what some instances say about a candidate.
+type evidence struct {
+	support, broken, unchecked int
+	exceptions                 []Exception
+	// waits are those of a deadline or a timeout, in seconds.
+	waits []float64
+}
+
+// settle sets the counts of a candidate to the sum of some evidence.
+func (c *candidate) settle(parts []*evidence) {
+	var sum evidence
+	for _, e := range parts {
+		sum.support += e.support
+		sum.broken += e.broken
+		sum.unchecked += e.unchecked
+		sum.exceptions = append(sum.exceptions, e.exceptions...)
+		sum.waits = append(sum.waits, e.waits...)
+	}
+	c.Support, c.Broken, c.Unchecked = sum.support, sum.broken, sum.unchecked
+	c.Exceptions = sum.exceptions[:min(len(sum.exceptions), MaxExceptions)]
+	if n := len(sum.waits); n > 0 {
+		slices.Sort(sum.waits)
+		c.Waits = &Waits{Median: durationOf((sum.waits[(n-1)/2] + sum.waits[n/2]) / 2), Longest: durationOf(sum.waits[n-1])}
+	}
+}
+
+// hearing gathers evidence for as many candidates as one specification can have. It is not for concurrent use.
+type hearing struct {
+	judge   *logcheck.Judge
+	initial string
+	// list has the rules in the order of the specification, and then the timeouts. evidence has an element for each.
+	list     []*candidate
+	evidence []evidence
+	// passed has the last count of the judge for each rule.
+	passed []uint64
+	// ofBeginnings is set if a rule is about the beginning of an instance.
+	ofBeginnings bool
+}
+
+// verdict is what the judge says about a plan. Bit n of passed is set if a step fulfilled rule n.
+type verdict struct {
+	findings []logcheck.Finding
+	passed   uint64
+}
+
+func (h *hearing) play(p *logcheck.Plan, until time.Time) verdict {
+	v := verdict{findings: h.judge.CheckPlan(p, until)}
+	for i, before := range h.passed {
+		h.passed[i] = h.judge.Passed(i)
+		if h.passed[i] > before {
+			v.passed |= 1 << i
+		}
+	}
+	return v
+}
+
+// hear adds the evidence of an instance, and returns its findings.
+func (h *hearing) hear(in *Instance) []logcheck.Finding {
+	live := h.play(&in.Plan, in.Until)
+	// Of existing rows, Spex checks only the rules that read totals. For the other rules, the rows are played as if they came now.
+	var children, own verdict
+	if len(in.Past.GetSteps()) > 0 {
+		children = h.play(rowsAsSteps(&in.Plan), time.Time{})
+	}
+	if in.Start.Adopted && h.ofBeginnings {
+		own = h.play(&logcheck.Plan{Case: eventlog.Case{ID: in.ID, Meta: in.Meta}, Start: logcheck.Start{State: in.Start.State}, After: 1}, time.Time{})
+	}
+	for i, c := range h.list {
+		e := &h.evidence[i]
+		exception, unchecked := c.exception(live.findings)
+		held := live.passed&(1<<i) != 0
+		addRows := func(v verdict) {
+			held = held || v.passed&(1<<i) != 0
+			if found, _ := c.exception(v.findings); found != nil && exception == nil {
+				found.Existing = true
+				exception = found
+			}
+		}
+		switch {
+		case c.State != "":
+			before := len(e.waits)
+			e.waits = c.appendStays(e.waits, &in.Plan, cmp.Or(in.Start.State, h.initial))
+			held = len(e.waits) > before
+		case c.Require == "":
+			if held || exception != nil {
+				e.waits = c.appendWaits(e.waits, &in.Plan)
+			}
+		case c.after != "":
+			held = held && c.comesAfter(&in.Plan)
+		case c.totals:
+			held = held || c.isCheckedInPast(&in.Plan)
+		default:
+			addRows(own)
+			if !c.readsState { // nobody knows in which state a child row was written
+				addRows(children)
+			}
+		}
+		switch {
+		case exception != nil:
+			e.broken++
+			if e.broken <= MaxExceptions {
+				e.exceptions = append(e.exceptions, *exception)
+			}
+		case unchecked:
+			e.unchecked++
+		case held:
+			e.support++
+		}
+	}
+	return live.findings
+}
+
+func rowsAsSteps(p *logcheck.Plan) *logcheck.Plan {
+	rows := &logcheck.Plan{Case: eventlog.Case{ID: p.ID, Meta: p.Meta}, Start: logcheck.Start{State: p.Start.State, Adopted: true}, After: 1}
+	for i, row := range p.Past.Steps {
+		rows.Events = append(rows.Events, eventlog.Event{Data: rules.Data(row.Data)})
+		rows.Steps = append(rows.Steps, logcheck.Step{Action: row.Action, To: p.Start.State, Event: i})
+	}
+	return rows
+}
+
+// exception returns the first finding against a candidate, or nil and whether it was unchecked.
+func (c *candidate) exception(findings []logcheck.Finding) (e *Exception, unchecked bool) {
+	for i := range findings {
+		switch f := &findings[i]; {
+		case c.form == timeoutForm && (f.Kind != logcheck.Timeout || f.Step.To != c.State), c.form != timeoutForm && f.Rule != c.Name:
+		case f.Kind == logcheck.Unchecked:
+			unchecked = true
+		default:
+			return new(exceptionOf(f)), false
+		}
+	}
+	return nil, unchecked
+}
+
+func exceptionOf(f *logcheck.Finding) Exception {
+	return Exception{ID: f.Case, Line: f.Line, Existing: f.Existing, Reason: f.Reason}
+}
+
+// comesAfter reports whether a step that the rule checks comes after the action whose last step it reads.
+func (c *candidate) comesAfter(p *logcheck.Plan) bool {
+	ready := false
+	for _, st := range p.Steps {
+		action := cmp.Or(st.Action, st.To)
+		if ready && slices.Contains(c.Actions, action) {
+			return true
+		}
+		ready = ready || action == c.after
+	}
+	return false
+}
+
+// isCheckedInPast reports whether a past has a row that the rule is about, and the rule needs no order.
+func (c *candidate) isCheckedInPast(p *logcheck.Plan) bool {
+	for _, row := range p.Past.GetSteps() {
+		if slices.Contains(c.Actions, row.Action) {
+			return c.form != balanceForm && c.form != earlierForm
+		}
+	}
+	return false
+}
+
+// appendStays appends how long an instance was in the state of a timeout, each time that it left. It begins in state.
+func (c *candidate) appendStays(waits []float64, p *logcheck.Plan, state string) []float64 {
+	since := p.Start.Time
+	for i, st := range p.Steps {
+		if st.To == state {
+			continue
+		}
+		at := p.EventOf(i).Time
+		if state == c.State && (i > 0 || !at.Equal(since)) { // else only this step shows that the instance exists
+			waits = appendWait(waits, seconds(since), seconds(at))
+		}
+		state = st.To
+		since = at
+	}
+	return waits
+}
+
+// appendWaits appends how long an instance waited for the steps that a deadline expects, and that came.
+func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan) []float64 {
+	open := map[string]float64{}
+	if slices.Contains(c.Actions, spec.Initialisation) {
+		open[""] = seconds(p.Start.Time)
+	}
+	for i, st := range p.Steps {
+		action := cmp.Or(st.Action, st.To)
+		opens := slices.Contains(c.Actions, action) && (c.opens == nil || c.opens.field != nil || c.opens.value == st.To)
+		closes := slices.Contains(c.Expect, action)
+		if !opens && !closes {
+			continue
+		}
+		key := ""
+		for _, name := range c.Per {
+			key += valueAt(p, i, name) + "\x00"
+		}
+		at := seconds(p.EventOf(i).Time)
+		if from, is := open[key]; is && closes {
+			waits = appendWait(waits, from, at)
+			delete(open, key)
+		}
+		if _, is := open[key]; opens && !is {
+			if c.due != nil {
+				at = secondsIn(valueAt(p, i, c.due.name))
+			}
+			open[key] = at
+		}
+	}
+	return waits
+}
+
+// appendWait appends a wait whose ends are known. A step before its due time has not waited.
+func appendWait(waits []float64, from, until float64) []float64 {
+	if math.IsNaN(until-from) || from == absent {
+		return waits
+	}
+	return append(waits, max(0, until-from))
+}
+
+// valueAt returns a field of the i-th step, or else of the metadata.
+func valueAt(p *logcheck.Plan, i int, field string) string {
+	for name, text := range p.Data(i).All() {
+		if name == field {
+			return text
+		}
+	}
+	return p.Meta[field]
+}
