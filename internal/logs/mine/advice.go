@@ -89,16 +89,6 @@ func (h *Hint) grade(support, broken int) grade {
 	return refuted
 }
 
-// unfit returns a note for each hint that is not among some candidates.
-func (a Advice) unfit(list []*candidate) (notes []string) {
-	for _, h := range a.Hints {
-		if !slices.ContainsFunc(list, func(c *candidate) bool { return c.hint != nil && c.Name == h.Name }) {
-			notes = append(notes, "the rule "+h.Name+" is left out, since the specification cannot have it")
-		}
-	}
-	return notes
-}
-
 // withoutHinted removes the mined bounds of the actions that a hint bounds, and the hints that lack their With.
 func withoutHinted(found []*candidate) []*candidate {
 	return slices.DeleteFunc(slices.Clone(found), func(c *candidate) bool {

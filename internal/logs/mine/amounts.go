@@ -1,140 +1,154 @@
 package mine
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
 
-// comparison says that one side is equal to another, or at most that, in the rows of a table.
-type comparison struct {
-	table       *table
-	left, right side
-	bound       bool
-	// liveOnly leaves out the steps of pasts.
-	liveOnly bool
-	tally
-	// rows counts those that are known, below those in which the left side is less, exact those in which both are equal and not 0, and
-	// near those within a tenth.
-	rows, below, exact, near int
+// choice has the best comparison of each grade for one left side.
+type choice [holds + 1]*comparison
+
+func (best *choice) offer(c comparison) {
+	if c.run() && c.beats(best[c.grade()]) {
+		best[c.grade()] = new(c)
+	}
 }
 
-func (c *comparison) test(left, right float64) bool {
-	return !math.IsInf(left, 0) && !math.IsInf(right, 0) && (left == right || c.bound && left < right)
+// offerEach offers a comparison with each right side that passes a test.
+func (best *choice) offerEach(c comparison, sides []side, test func(side) bool) {
+	for _, c.right = range sides {
+		if test(c.right) {
+			best.offer(c)
+		}
+	}
 }
 
-// run counts the rows, and reports whether the comparison is worth a rule.
-func (c *comparison) run() bool {
-	for row, instance := range c.table.instance {
-		left, right := c.left.at(row), c.right.at(row)
-		if math.IsNaN(left) || math.IsNaN(right) || c.liveOnly && c.table.past[row] {
+// results returns the comparison that holds, and a tighter one that nearly does, since its exceptions may be faults.
+func (best *choice) results() (list []*comparison) {
+	if best[holds] != nil {
+		list = append(list, best[holds])
+	}
+	if best[nearly] != nil && best[nearly].beats(best[holds]) {
+		list = append(list, best[nearly])
+	}
+	return list
+}
+
+// choices has what one amount of an action equals, the level that its total equals, and three limits: of its total, of its total for
+// each key, and of itself.
+type choices struct{ equal, running, total, keyed, single choice }
+
+// results leaves out a limit that says no more than an equality or an earlier limit that holds.
+func (all *choices) results() []*comparison {
+	list := append(all.equal.results(), all.running.results()...)
+	var tightest *comparison
+	for _, c := range slices.Concat(all.total.results(), all.keyed.results(), all.single.results()) {
+		if tightest != nil && c.exact <= tightest.exact || c.followsFrom(all.equal[holds]) {
 			continue
 		}
-		held := c.test(left, right)
-		if c.add(instance, held); c.hopeless() {
-			return false
-		}
-		if held && left < right {
-			c.below++
-		}
-		if c.rows++; held && left != 0 && math.Abs(right-left) <= math.Abs(right)/10 {
-			if c.near++; left == right {
-				c.exact++
-			}
+		list = append(list, c)
+		if c.grade() == holds {
+			tightest = c
 		}
 	}
-	alike := c.right.second == nil && c.left.first.field == c.right.first.field
+	return list
+}
+
+// followsFrom reports whether a limit adds nothing to an equality of the same amount, which may be nil.
+func (c *comparison) followsFrom(equal *comparison) bool {
 	switch {
-	case c.grade() == refuted:
+	case equal == nil:
 		return false
-	case !c.bound && c.exact < MinSupport/2:
-		return false
-	case c.bound && c.right.second != nil && c.exact < c.seen/10:
-		return false
+	case c.left.second != nil:
+		return c.added == 0
 	}
-	return c.surprises() || alike && c.exact >= max(MinSupport/2, c.rows/10) // a fixed price is no less a limit
+	sharesTerm := equal.right.has(func(x *term) bool { return x.String() == c.right.first.String() })
+	return sharesTerm || c.isLoose() || c.right.has(isSum)
 }
 
-// surprises reports whether the comparison often fails with the right side of another instance. A bound that instances do not come near
-// must fail more often.
-func (c *comparison) surprises() bool {
-	var known []int
-	for row := range c.table.instance {
-		if !math.IsNaN(c.left.at(row) + c.right.at(row)) {
-			known = append(known, row)
-		}
-	}
-	failed := 0
-	for i, row := range known {
-		if !c.test(c.left.at(row), c.right.at(known[(i+len(known)/2)%len(known)])) {
-			failed++
-		}
-	}
-	share := 10
-	if c.near >= max(3, c.seen/50) {
-		share = 25
-	}
-	return failed >= max(beyondChance, len(known)/share, 4*c.broken)
-}
-
-// beats reports whether a comparison is better than one that is at least as simple, or nil.
-func (c *comparison) beats(other *comparison) bool {
-	switch {
-	case other == nil:
-		return true
-	case c.grade() != other.grade():
-		return c.grade() > other.grade()
-	case c.exact != other.exact:
-		return c.exact > other.exact
-	}
-	return c.near > other.near && c.right.second == nil
-}
-
-// best returns the best of an earlier comparison, which may be nil, and those of a left side with the sides that pass a test.
-func best(so *comparison, like comparison, sides []side, test func(side) bool) *comparison {
-	for _, right := range sides {
-		c := like
-		if c.right = right; test(right) && c.run() && c.beats(so) {
-			so = new(c)
-		}
-	}
-	return so
-}
-
-// amounts finds for each amount of an action what it equals, or else what its total never exceeds. It also finds the totals of
+// amounts finds for each amount of an action what it equals, and what it or its total never exceeds. It also finds the totals of
 // other actions that agree whenever this one happens.
 func (s *sample) amounts(a *action) (found []*candidate) {
-	equals, totals, singles := map[*field]*comparison{}, map[*field]*comparison{}, map[*field]*comparison{}
+	byField := make([]choices, len(a.fields))
 	for _, key := range a.keysAndNone() {
 		t := s.tableOf(a, key)
 		sides := t.sides()
-		for _, own := range t.terms {
-			if own.action != a {
-				continue
-			}
-			f := own.field
-			data := t.terms[slices.IndexFunc(t.terms, func(x *term) bool { return x.root == "data" && x.field == f })]
-			// Only a sum has a use for a key. One of the same action makes sense only with the step's own part, as a running total.
-			fits := func(r side) bool {
-				running := r.second != nil && r.sign > 0 && r.first.root == "data" && r.first.field == r.second.field
-				return !r.has(func(x *term) bool { return x == data || x == own || x.action == a && !running }) && (key == nil || r.has(func(x *term) bool { return x.action != nil }))
-			}
-			equals[f] = best(equals[f], comparison{table: t, left: side{first: data}}, sides, fits)
-			singles[f] = best(singles[f], comparison{table: t, left: side{first: data}, bound: true}, sides, fits)
-			if s.repeats(a.name) && !f.ordinal {
-				totals[f] = best(totals[f], comparison{table: t, left: side{own, data, 1}, bound: true}, sides, fits)
+		for _, data := range t.terms {
+			if data.root == "data" {
+				t.compare(data, sides, s.repeats(a.name), &byField[slices.Index(a.fields, data.field)])
 			}
 		}
 		if key == nil {
-			found = t.balances(sides)
+			found = append(t.balances(sides), t.floors()...)
 		}
 	}
-	for _, f := range a.fields {
-		for _, c := range []*comparison{equals[f], totals[f], singles[f]} { // each says more than the next
-			if c != nil {
-				if found = append(found, c.candidate(f)); found[len(found)-1].grade() == holds {
-					break
+	for i := range byField {
+		for _, c := range byField[i].results() {
+			found = append(found, c.candidate())
+		}
+	}
+	return found
+}
+
+// compare offers the comparisons of one amount of the steps. repeats says whether their action can happen twice.
+func (t *table) compare(data *term, sides []side, repeats bool, best *choices) {
+	isOther := func(r side) bool { return !r.has(func(x *term) bool { return x == data || x.action == t.action }) }
+	// Only a sum has a use for a key.
+	fits := func(r side) bool { return isOther(r) && (t.key == nil || r.has(isSum)) }
+	best.equal.offerEach(comparison{table: t, left: side{first: data}}, sides, fits)
+	if data.field.level {
+		return
+	}
+	best.single.offerEach(comparison{table: t, left: side{first: data}, bound: true}, sides, func(r side) bool { return fits(r) && r.isLimit() })
+	own := t.ownSum(data.field)
+	if own == nil || !repeats {
+		return
+	}
+	total := side{own, data, 1}
+	isOfStep := func(r side) bool { return r.second == nil && r.first.root == "data" && r.first != data }
+	best.running.offerEach(comparison{table: t, left: total}, sides, isOfStep)
+	limits := &best.total
+	if t.key != nil {
+		limits = &best.keyed
+	}
+	limits.offerEach(comparison{table: t, left: total, bound: true}, sides, func(r side) bool {
+		isRunning := slices.ContainsFunc(best.running.results(), func(c *comparison) bool { return isOfStep(r) && c.right.first.field == r.first.field })
+		// A limit of the whole total is one of each part too.
+		whole := best.total[holds]
+		isImplied := t.key != nil && whole != nil && !r.has(isSum) && r.String() == whole.right.String()
+		return isOther(r) && r.isLimit() && !isRunning && !isImplied
+	})
+}
+
+// isLimit reports whether a side reads as a limit: one amount, or one amount with a sum.
+func (s side) isLimit() bool { return s.second == nil || s.second.action != nil }
+
+// floors finds the amounts with both signs whose total keeps one sign, as that of charges and refunds in one ledger does.
+func (t *table) floors() (found []*candidate) {
+	for _, data := range t.terms {
+		own := t.ownSum(data.field)
+		if data.root != "data" || data.negated || own == nil {
+			continue
+		}
+		total := side{own, data, 1}
+		for _, sign := range signs[2:] {
+			var held tally
+			for row, instance := range t.instance {
+				if !sign.test(data.values[row]) && !math.IsNaN(total.at(row)) {
+					held.add(instance, sign.test(total.at(row)))
 				}
 			}
+			if held.grade() == refuted {
+				continue
+			}
+			c := newCandidate(boundForm, t.action, nil, held)
+			c.about = data.field.name
+			c.fields = []*field{data.field}
+			c.totals = true
+			c.Require = total.String() + " " + sign.operator + " 0"
+			c.says = "The total " + data.noun() + " of %s so far is " + sign.words + "."
+			found = append(found, c)
 		}
 	}
 	return found
@@ -150,27 +164,31 @@ func (t *table) balances(sides []side) (found []*candidate) {
 		fits := func(r side) bool {
 			return !r.has(func(x *term) bool { return x.root == "data" || x.action == sum.action || x.action == t.action })
 		}
-		if c := best(nil, comparison{table: t, left: side{first: sum}, liveOnly: true}, sides, fits); c != nil && c.exact >= c.rows/2 {
-			found, used = append(found, c.candidate(sum.field)), append(append(used, sum), c.right.terms()...)
+		var best choice
+		best.offerEach(comparison{table: t, left: side{first: sum}, liveOnly: true}, sides, fits)
+		if c := cmp.Or(best[holds], best[nearly]); c != nil && c.exact >= c.rows/2 {
+			found = append(found, c.candidate())
+			used = append(append(used, sum), c.right.terms()...)
 		}
 	}
 	return found
 }
 
-func (c *comparison) candidate(f *field) *candidate {
-	form, operator, says := equalForm, " == ", "the "+plain(f.name)+" of %s equals "+c.right.words()+"."
+func (c *comparison) candidate() *candidate {
+	noun := c.left.first.noun()
+	form, operator, says := equalForm, " == ", "the "+noun+" of %s equals "+c.right.words()+"."
 	switch {
 	case c.liveOnly:
 		form, says = balanceForm, "at each %s, "+c.left.words()+" equals "+c.right.words()+"."
-	case c.left.second != nil && c.below == 0 && c.right.has(func(x *term) bool { return x.root == "data" }):
-		says = "the total " + plain(f.name) + " of %s so far equals " + c.right.words() + "."
+	case c.left.second != nil && !c.bound:
+		says = "the total " + noun + " of %s so far equals " + c.right.words() + "."
 	case c.left.second != nil:
-		form, operator, says = boundForm, " <= ", "the total "+plain(f.name)+" of %s never exceeds "+c.right.words()+"."
+		form, operator, says = boundForm, " <= ", "the total "+noun+" of %s never exceeds "+c.right.words()+"."
 	case c.bound:
-		form, operator, says = boundForm, " <= ", "the "+plain(f.name)+" of %s never exceeds "+c.right.words()+"."
+		form, operator, says = boundForm, " <= ", "the "+noun+" of %s never exceeds "+c.right.words()+"."
 	}
 	r := newCandidate(form, c.table.action, c.table.key, c.tally)
-	r.about, r.says, r.Require = f.name, forEach(c.table.key, says), c.left.String()+operator+c.right.String()
+	r.about, r.says, r.Require = c.left.first.field.name, forEach(c.table.key, says), c.left.String()+operator+c.right.String()
 	for _, x := range append(c.left.terms(), c.right.terms()...) {
 		r.fields, r.totals, r.operands = append(r.fields, x.field), r.totals || x.action != nil, append(r.operands, x.String())
 		if x.action != nil {
@@ -178,6 +196,10 @@ func (c *comparison) candidate(f *field) *candidate {
 		}
 	}
 	slices.Sort(r.operands)
+	r.loose = c.isLoose()
+	if c.left.second != nil && !c.bound {
+		r.about = c.right.first.field.name
+	}
 	if b := c.right.first.action; b != nil && c.right.second == nil && c.exact+c.broken >= c.seen && !c.liveOnly {
 		r.earlier = []string{b.name}
 	}

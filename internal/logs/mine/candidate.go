@@ -19,6 +19,8 @@ type form struct {
 var (
 	equalForm     = form{"adds-up", 6}
 	boundForm     = form{"within-limit", 6}
+	rowForm       = form{"never-above", 6}
+	zeroForm      = form{"zero", 5}
 	dueForm       = form{"on-time", 6}
 	balanceForm   = form{"balanced", 4}
 	onlyForForm   = form{"only-for-some", 4}
@@ -53,6 +55,8 @@ type candidate struct {
 	limit float64
 	// due, unless it is nil, has the time from which the limit counts.
 	due *field
+	// loose is set for a comparison that may well hold by habit, so that an exception speaks against it.
+	loose bool
 	// readsState is set if it reads the state after a step.
 	readsState bool
 	// parts has the rules that it was joined from.
@@ -87,7 +91,7 @@ const (
 )
 
 // A rule holds with one exception in holdsShare instances, and nearly with one in nearlyShare.
-const holdsShare, nearlyShare = 100, 20
+const holdsShare, nearlyShare = 1000, 20
 
 func gradeOf(support, broken int) grade {
 	switch seen := support + broken; {
@@ -99,29 +103,27 @@ func gradeOf(support, broken int) grade {
 	return holds
 }
 
-// grade lets a rule that compares values have one exception more: it hardly holds by chance, so that is likely a fault. Young instances
-// do not make up for old ones that break a deadline.
+// grade lets a rule that compares values have one exception in any case: it hardly holds by chance, so that is likely a fault.
+// Young instances do not make up for old ones that break a deadline.
 func (c *candidate) grade() grade {
 	if c.hint != nil {
 		return c.hint.grade(c.Support, c.Broken)
-	} else if c.doubts != nil && c.doubts(c.Rule) {
-		return min(gradeOf(c.Support, c.Broken), nearly)
 	}
-	g, spare := gradeOf(c.Support, c.Broken), 0
-	if c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm {
-		spare = 1
+	g := gradeOf(c.Support, c.Broken)
+	if g == refuted || c.doubts != nil && c.doubts(c.Rule) {
+		return min(g, nearly)
 	}
 	tooMany := func(seen, broken int, sampled bool) bool {
-		most := seen/holdsShare + spare
+		most := seen / holdsShare
+		if slices.Contains([]form{equalForm, boundForm, rowForm, sameForm}, c.form) && !c.loose {
+			most = max(most, 1)
+		}
 		if sampled { // a sample may have more than its share, by two standard deviations
 			most += int(2 * math.Sqrt(float64(most)))
 		}
 		return broken > most
 	}
-	switch {
-	case g == refuted:
-		return refuted
-	case tooMany(c.Support+c.Broken, c.Broken, c.Sampled), tooMany(c.old.seen, c.old.broken, c.Sampled || c.trimmed):
+	if tooMany(c.Support+c.Broken, c.Broken, c.Sampled) || tooMany(c.old.seen, c.old.broken, c.Sampled || c.trimmed) {
 		return nearly
 	}
 	return holds

@@ -23,6 +23,8 @@ type checker struct {
 	*sample
 	// warnings counts those of base.
 	warnings int
+	// unfit has the candidates that are not acceptable.
+	unfit []*candidate
 	// joined has the results of join, by the names of the conditions.
 	joined map[string]*candidate
 	// readers guards the readers of the fields during a run.
@@ -53,12 +55,13 @@ func (k *checker) compiles(list ...*candidate) bool {
 	return err == nil
 }
 
-// acceptable returns the candidates that a specification can have without a warning.
+// acceptable returns the candidates that a specification can have without a warning, and adds the others to unfit.
 func (k *checker) acceptable(list []*candidate) []*candidate {
 	if k.compiles(list...) && len(compile.Warnings(k.with(list...))) <= k.warnings {
 		return list
 	}
 	if len(list) <= 1 {
+		k.unfit = append(k.unfit, list...)
 		return nil
 	}
 	half := len(list) / 2

@@ -112,7 +112,10 @@ func (s *sample) unified(found []*candidate) []*candidate {
 func merged(found []*candidate) (list []*candidate) {
 	for _, c := range found {
 		i := slices.IndexFunc(list, func(o *candidate) bool {
-			return c.Require != "" && o.Require == c.Require && o.form == c.form && slices.Equal(o.Per, c.Per) && o.grade() == c.grade() && len(o.Actions) < spec.MaxRuleActions
+			sameCondition := o.Require == c.Require && o.When == c.When && slices.Equal(o.Per, c.Per)
+			// The exceptions of one action must not switch off what always held for another.
+			sameEvidence := o.form == c.form && o.grade() == c.grade() && (o.Broken == 0) == (c.Broken == 0)
+			return c.Require != "" && sameCondition && sameEvidence && len(o.Actions)+len(c.Actions) <= spec.MaxRuleActions
 		})
 		if i < 0 {
 			list = append(list, c)

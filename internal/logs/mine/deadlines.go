@@ -26,7 +26,7 @@ func (c *condition) holds(in *instance, st *step) bool {
 	return in.meta.get(c.field).text == c.value
 }
 
-// expectation says that one action, or one of two, follows another one.
+// expectation says that one of some actions follows another one.
 type expectation struct {
 	action *action
 	expect []*action
@@ -40,12 +40,12 @@ type expectation struct {
 
 // waits opens and closes deadlines as Spex does.
 func (e *expectation) waits() (waits []wait) {
-	open, first, last := map[string]int{}, e.expect[0], e.expect[len(e.expect)-1]
+	open := map[string]int{}
 	for n, in := range e.action.instances {
 		clear(open)
 		for i := range in.steps {
 			st := &in.steps[i]
-			closes := st.action == first || st.action == last
+			closes := slices.Contains(e.expect, st.action)
 			if !closes && st.action != e.action {
 				continue
 			}
@@ -160,19 +160,42 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 		if e := soonest(like, sets); e != nil && (chosen == nil || chosen.due == nil) {
 			// What comes much sooner than that time has its own deadline.
 			if chosen != nil && !slices.Equal(chosen.expect, e.expect) {
-				found = append(found, chosen.candidate())
+				found = append(found, s.withExits(*chosen).candidate())
 			}
 			chosen = e
 		}
 	}
 	if chosen != nil {
-		found = append(found, chosen.candidate())
+		found = append(found, s.withExits(*chosen).candidate())
 	}
 	// Beside a deadline for all steps, one for some is worth a rule only if it is about a step before that.
 	if e := s.conditional(a, sets); e != nil && (chosen == nil || chosen.grade() != holds || !slices.Equal(e.expect, chosen.expect) && e.seconds <= chosen.seconds) {
-		found = append(found, e.candidate())
+		found = append(found, s.withExits(*e).candidate())
 	}
 	return found
+}
+
+// withExits lets the exits meet a deadline too. Otherwise it would flag a way that the transitions allow, such as a rare cancellation.
+func (s *sample) withExits(e expectation) *expectation {
+	exits := s.exits(e.action.name, namesOf(e.expect))
+	wider := e
+	for _, b := range s.actions {
+		if slices.Contains(exits, b.name) && b.hasKey(e.key) {
+			wider.expect = append(slices.Clip(wider.expect), b)
+		}
+	}
+	wider.limit = s.limitOf(wider.waits())
+	if wider.grade() < e.grade() {
+		return &e
+	}
+	return &wider
+}
+
+func namesOf(actions []*action) (names []string) {
+	for _, a := range actions {
+		names = append(names, a.name)
+	}
+	return names
 }
 
 // conditions returns what may tell the steps of an action apart.
@@ -242,9 +265,7 @@ func (e *expectation) keepsTo(waits []wait) bool {
 
 func (e *expectation) candidate() *candidate {
 	c := newCandidate(deadlineForm, e.action, e.key, e.tally)
-	for _, b := range e.expect {
-		c.Expect = append(c.Expect, b.name)
-	}
+	c.Expect = namesOf(e.expect)
 	c.Within, c.opens, c.limit, c.old = e.limit.String(), e.opens, e.seconds, e.tally
 	says := "after %s, " + plainList(c.Expect, "or") + " follows within " + c.Within
 	if e.due != nil {

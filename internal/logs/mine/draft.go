@@ -105,8 +105,8 @@ type Seen struct {
 	copied []string
 	// widths is nil if every step is within the limits of data already.
 	widths widths
-	// ignored has the fields that no rule may read.
-	ignored []string
+	// long has the fields whose values may have been cut. No rule reads them.
+	long []string
 }
 
 // Progress counts the instances that the last check has judged. It may be read meanwhile.
@@ -208,7 +208,14 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 		traffic.forbid(e)
 	}
 	d.Instances = seen.Count
-	d.Notes = seen.Advice.unfit(found)
+	for _, c := range k.unfit {
+		if c.Hinted || c.grade() == holds {
+			d.notef("the rule %s is left out, since the specification cannot have it", c.Name)
+		}
+	}
+	for _, name := range seen.long {
+		d.notef("no rule reads the column %q, since its values are too long", name)
+	}
 	if seen.Count < MinSupport {
 		d.notef("a rule needs %d instances, and there are only %d", MinSupport, seen.Count)
 	}
@@ -216,6 +223,9 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 		d.notef("%s could not be checked to the end, such as %q: %s", wording.Count(len(refused), "instance"), refused[0].ID, refused[0].Reason)
 	}
 	d.noteLeft(left)
+	if !seen.Advice.OnlyTimes {
+		d.Notes = append(d.Notes, k.limitsAcrossKinds()...)
+	}
 	implied := k.impliedTimeouts(proposed)
 	proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return slices.Contains(implied, c) })
 	others := only(withoutHinted(found), func(c *candidate) bool { return c.grade() == nearly }, true)
@@ -254,8 +264,8 @@ func (s *sample) candidates(onlyTimes bool) []*candidate {
 		return s.withoutImplied(times)
 	}
 	for _, a := range frequent {
-		conditions = slices.Concat(conditions, s.amounts(a), s.sameValues(a), s.onlyFor(a))
+		conditions = slices.Concat(conditions, s.amounts(a), s.neverRaised(a), s.sameValues(a), s.onlyFor(a))
 	}
-	found := s.withoutImplied(slices.Concat(conditions, s.earlierSteps(), times))
+	found := s.withoutImplied(slices.Concat(conditions, s.earlierSteps(), s.rowRules(), times))
 	return slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())
 }

@@ -39,6 +39,8 @@ type field struct {
 	copied bool
 	// ordinal is set if the field numbers the parts of an instance. Its sums mean nothing.
 	ordinal bool
+	// level is set if the field tells how things stand, as a balance does. Its sums mean nothing either.
+	level bool
 }
 
 var namesThing = regexp.MustCompile(`(?i:(^|[\W_])(id|no|nr|num|number|key|code|line|seq|index|position|ref|resource))$|[a-z](Id|ID|No|Number|Key|Code)$`)
@@ -46,8 +48,11 @@ var namesThing = regexp.MustCompile(`(?i:(^|[\W_])(id|no|nr|num|number|key|code|
 // identifies reports whether the name of the field says that its values name things.
 func (f *field) identifies() bool { return namesThing.MatchString(f.name) }
 
-// isAmount reports whether sums of the field may mean something.
+// isAmount reports whether the field may be compared by size.
 func (f *field) isAmount() bool { return f.kind == numberType && !(f.whole && f.identifies()) }
+
+// addsUp reports whether sums of an amount may mean something.
+func (f *field) addsUp() bool { return !f.level && !f.ordinal }
 
 // mayBeKey reports whether the field may tell the parts of an instance apart.
 func (f *field) mayBeKey() bool {
@@ -183,7 +188,7 @@ func fieldsOf(instances []Instance, seen Seen) fields {
 	for name := range declared {
 		see(name, "")
 	}
-	for _, name := range seen.ignored {
+	for _, name := range seen.long {
 		delete(distinct, name)
 	}
 	all, values := fields{}, eventlog.NewValues(seen.Notation)

@@ -57,3 +57,37 @@ func (g graph) repeats(action string) bool { return g.enables(g.reach(g.targets(
 func (g graph) needs(action, earlier string) bool {
 	return !g.enables(g.reach([]string{g.initial}, earlier), action)
 }
+
+// exits returns the actions by which an instance can leave the way from an action to some expected ones for good, as by a cancellation.
+// There are none if an expected action keeps the state, since the transitions then do not say whether it may be skipped.
+func (g graph) exits(action string, expected []string) []string {
+	hopeful := map[string]bool{}
+	for _, name := range expected {
+		for _, t := range g.byAction[name] {
+			if t.From == t.To {
+				return nil
+			}
+			hopeful[t.From] = true
+		}
+	}
+	waiting := g.reach(g.targets(action), expected...)
+	for known := 0; known < len(hopeful); {
+		known = len(hopeful)
+		for state := range waiting {
+			if slices.ContainsFunc(g.leaving[state], func(t spec.Transition) bool { return hopeful[t.To] }) {
+				hopeful[state] = true
+			}
+		}
+	}
+	var exits []string
+	for state := range waiting {
+		for _, t := range g.leaving[state] {
+			isOther := t.Action != action && !slices.Contains(expected, t.Action)
+			if isOther && hopeful[state] && !hopeful[t.To] {
+				exits = append(exits, t.Action)
+			}
+		}
+	}
+	slices.Sort(exits)
+	return slices.Compact(exits)
+}

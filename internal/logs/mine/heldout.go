@@ -73,6 +73,9 @@ func holdOut(ctx context.Context, base *spec.Specification, seen Seen, byTransit
 		if err != nil {
 			return h, err
 		}
+		for _, c := range found {
+			c.Sampled = false // no check of all instances follows, so the sample decides
+		}
 		proposed, _ := k.fit(found)
 		result, err := k.run(ctx, proposed, part)
 		if err != nil {

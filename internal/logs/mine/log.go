@@ -65,7 +65,7 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	kept.findCopied()
 	return NewDraft(ctx, s, traffic, &Seen{
 		Count: len(kept.cases), Instance: func(i int) Instance { return Instance{reading.Plan(kept.at(i)), end} },
-		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has, widths: kept.widths,
+		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has, widths: kept.widths, long: kept.longFields(),
 	})
 }
 
@@ -207,6 +207,26 @@ func (k *keptCases) all() iter.Seq[eventlog.Case] {
 		for i := 0; i < len(k.cases) && yield(k.at(i)); i++ {
 		}
 	}
+}
+
+// longFields returns the fields with a value that may have been cut. A check of the log would read another value, which may not fit a step.
+func (k *keptCases) longFields() []string {
+	long := map[string]bool{}
+	for _, longest := range k.widths {
+		for name, size := range longest {
+			if eventlog.MayBeCut(size) {
+				long[name] = true
+			}
+		}
+	}
+	for _, c := range k.cases {
+		for name, text := range c.meta.All() {
+			if eventlog.MayBeCut(len(text)) {
+				long[name] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(long))
 }
 
 // findCopied finds the columns that every event of the first cases has, with one value for each case. An export that joins the

@@ -15,7 +15,7 @@ func (s *sample) once(a *action) (found []*candidate) {
 	if len(a.instances) < MinSupport || !s.repeats(a.name) {
 		return nil
 	}
-	for _, key := range a.keysAndNone() {
+	for _, key := range append([]*field{nil}, a.keys...) {
 		var t tally
 		seen, all := map[string]bool{}, map[string]int{}
 		steps, pairs := 0, 0
@@ -126,7 +126,7 @@ func (s *sample) earlierSteps() (found []*candidate) {
 			}
 			var key *field
 			for _, k := range a.keys {
-				if key != nil || !b.hasKey(k) || k.kind != textType && !k.namesParts() {
+				if key != nil || !b.hasKey(k) || !k.namesParts() {
 					continue
 				}
 				if keyed := follows(a, b, k); keyed.grade() >= t.grade() {

@@ -17,8 +17,11 @@ func (s *sample) sameValues(a *action) (found []*candidate) {
 			}
 		}
 		for _, key := range a.keysAndNone() {
+			if key != nil && a.restates(f, key) {
+				continue
+			}
 			for _, b := range s.actions {
-				if key != f && b.hasKey(key) && slices.Contains(b.fields, f) {
+				if b.hasKey(key) && slices.Contains(b.fields, f) {
 					offer(s.sameAsLast(a, b, f, key))
 				}
 			}
@@ -103,12 +106,15 @@ func (s *sample) sameAsLast(a, b *action, f, key *field) *candidate {
 	}
 	c := newCandidate(sameForm, a, key, g.tally)
 	c.about, c.fields, c.totals, c.after = f.name, append(c.fields, f), true, b.name
+	c.loose = f.level
 	c.Require = path("data", f.name) + " == " + path("last", b.name, f.name)
 	c.says = forEach(key, "the "+plain(f.name)+" of %s is that of the last "+plain(b.name)+" before it.")
 	switch {
 	case key == nil && a != b && s.needs(a.name, b.name):
 	case after.grade() == holds:
 		c.Require, c.earlier = path("count", b.name)+" > 0 && "+c.Require, []string{b.name}
+	case f.level: // a step that need not happen is not where a level comes from
+		return nil
 	default:
 		c.Require = path("count", b.name) + " == 0 || " + c.Require
 	}

@@ -32,6 +32,8 @@ type sample struct {
 	// actions and meta are sorted by name. meta has the fields that nearly all instances have.
 	actions []*action
 	meta    []*field
+	// ofSteps has the fields of all actions, by name.
+	ofSteps []*field
 	// tick is the shortest time between two steps that is not 0, in seconds.
 	tick float64
 }
@@ -68,13 +70,23 @@ type action struct {
 	trimmed   bool
 	// fields has those that nearly all its steps have, by name, and keys those of them that may tell its steps apart.
 	fields, keys []*field
+	// negative has the amounts that it writes below 0.
+	negative []*field
 }
 
 // hasKey reports whether totals of the action can be kept by a key, which is nil for none.
 func (a *action) hasKey(key *field) bool { return key == nil || slices.Contains(a.fields, key) }
 
-// keysAndNone returns the keys to try.
-func (a *action) keysAndNone() []*field { return append([]*field{nil}, a.keys...) }
+// keysAndNone returns the keys to try. A number is one only if it names parts, which once finds out.
+func (a *action) keysAndNone() []*field {
+	keys := []*field{nil}
+	for _, key := range a.keys {
+		if key.kind == textType || key.namesParts() {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
 
 func (st *step) key(f *field) string {
 	if f == nil {
@@ -112,6 +124,17 @@ func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
 	for _, a := range s.actions {
 		a.trim(searchSteps / len(s.actions))
 		a.findFields()
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.fields)) {
+		f := s.fields[name]
+		if len(s.carriers(f)) > 0 {
+			s.ofSteps = append(s.ofSteps, f)
+			f.level = f.isAmount() && s.isLevel(f)
+		}
+	}
+	for _, a := range s.actions {
+		a.findKeys()
+		a.negative = slices.DeleteFunc(slices.Clone(a.fields), func(f *field) bool { return !f.isAmount() || f.level || !a.isNegative(f) })
 	}
 	return s
 }
@@ -232,37 +255,6 @@ func (a *action) findFields() {
 		}
 	})
 	a.fields = slices.DeleteFunc(common(have, steps), func(f *field) bool { return f.copied })
-	parts := map[*field]int{}
-	for _, f := range a.fields {
-		if f.mayBeKey() && len(f.values) > 1 {
-			if parts[f] = a.parts(f); parts[f] >= len(a.instances) {
-				a.keys = append(a.keys, f)
-			}
-		}
-	}
-	slices.SortStableFunc(a.keys, func(f, g *field) int { return cmp.Compare(parts[g], parts[f]) })
-	a.keys = a.keys[:min(len(a.keys), maxKeys)]
-}
-
-// parts returns how many different values a field has among all steps of an instance, summed over the instances with the action.
-// It is 0 if the value is nearly always the same throughout an instance.
-func (a *action) parts(f *field) (sum int) {
-	values, several := map[string]bool{}, 0
-	for _, in := range a.instances {
-		clear(values)
-		for _, st := range slices.Concat(in.past, in.steps) {
-			if key := st.key(f); key != "" {
-				values[key] = true
-			}
-		}
-		if sum += len(values); len(values) > 1 {
-			several++
-		}
-	}
-	if several <= len(a.instances)/nearlyShare {
-		return 0
-	}
-	return max(sum, len(a.instances))
 }
 
 // common returns the fields that nearly all of n have, by name.

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"runtime/debug"
@@ -120,14 +121,17 @@ func miningProgress(p *mine.Progress) string {
 	return fmt.Sprintf("checking the rules %s %s", cli.ProgressBar(done, total), cli.Plural(done, "instance"))
 }
 
-// noteDraft says what was discovered, how sure that is, and what breaks a proposed rule.
+// maxNoted bounds the rare transitions that the notes name, and again the rules that are only comments. The draft has all.
+const maxNoted = 5
+
+// noteDraft says what was discovered, how sure that is, and what may be a bug.
 func noteDraft(a *cli.App, d *mine.Draft) {
 	s, more := d.Spec, ""
 	if d.Instances > 0 {
 		more = fmt.Sprintf(", %s, %s", cli.Plural(len(d.Rules), "rule"), cli.Plural(len(d.Timeouts), "timeout"))
 	}
 	a.Notef("discovered %s: %s, %s%s", s.Name, cli.Plural(len(s.States()), "state"), cli.Plural(len(s.Transitions), "transition"), more)
-	a.Notef("%s", d.Sureness)
+	a.Notef("%s", d.HeldOut)
 	for _, note := range d.Notes {
 		a.Notef("%s", note)
 	}
@@ -135,6 +139,17 @@ func noteDraft(a *cli.App, d *mine.Draft) {
 		if r.Broken > 0 {
 			a.Notef("%s has %s, first %s", r.Name, cli.Plural(r.Broken, "exception"), r.Exceptions[0].Where())
 		}
+	}
+	refuted := slices.DeleteFunc(slices.Clone(d.Others), func(r mine.Rule) bool { return r.Broken == 0 })
+	slices.SortStableFunc(refuted, func(x, y mine.Rule) int { return cmp.Compare(x.Broken*y.Support, y.Broken*x.Support) })
+	for _, r := range refuted[:min(len(refuted), maxNoted)] {
+		a.Notef("%s is only a comment, and has %s, first %s", r.Name, cli.Plural(r.Broken, "exception"), r.Exceptions[0].Where())
+	}
+	for _, rare := range d.Rare[:min(len(d.Rare), maxNoted)] {
+		a.Notef("allowed, but so rare that it may be a bug: %s", rare)
+	}
+	if len(d.Rare) > maxNoted {
+		a.Notef("the draft marks %s", cli.Plural(len(d.Rare)-maxNoted, "more rare transition"))
 	}
 }
 
