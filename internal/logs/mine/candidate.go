@@ -55,6 +55,8 @@ type candidate struct {
 	limit float64
 	// due, unless it is nil, has the time from which the limit counts.
 	due *field
+	// sign, unless it is nil, is what a rule of presenceForm asks of an amount.
+	sign func(float64) bool
 	// loose is set for a comparison that may well hold by habit, so that an exception speaks against it.
 	loose bool
 	// readsState is set if it reads the state after a step.

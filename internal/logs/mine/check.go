@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -27,8 +28,6 @@ type checker struct {
 	unfit []*candidate
 	// joined has the results of join, by the names of the conditions.
 	joined map[string]*candidate
-	// readers guards the readers of the fields during a run.
-	readers sync.Mutex
 }
 
 // with returns the specification with some candidates.
@@ -105,30 +104,22 @@ const maxJudges, judgeInstances = 4, 500
 
 // runTogether is run for the rules and then the timeouts of one specification.
 func (k *checker) runTogether(ctx context.Context, list []*candidate, places []int) (outcome, error) {
-	s := k.with(list...)
-	def, err := compile.Specification(s.Proto())
-	if err != nil {
-		return outcome{}, fmt.Errorf("check the proposed rules: %w", err)
-	}
-	hearings := make([]hearing, min(maxJudges, runtime.GOMAXPROCS(0), max(1, len(places)/judgeInstances)))
+	hearings := make([]*hearing, min(maxJudges, runtime.GOMAXPROCS(0), max(1, len(places)/judgeInstances)))
 	for i := range hearings {
-		judge, err := logcheck.NewPlanJudge(def)
+		h, err := k.newHearing(list, map[*candidate]*evidence{})
 		if err != nil {
 			return outcome{}, fmt.Errorf("check the proposed rules: %w", err)
 		}
-		hearings[i] = hearing{
-			judge: judge, initial: s.InitialState, list: list, evidence: make([]evidence, len(list)), passed: make([]uint64, len(s.Rules)),
-			ofBeginnings: slices.ContainsFunc(s.Rules, func(r spec.Rule) bool { return slices.Contains(r.Actions, spec.Initialisation) }),
-		}
+		hearings[i] = h
 	}
 	progress := cmp.Or(k.seen.Progress, &Progress{})
 	progress.Done.Store(0)
 	progress.Total.Store(int64(len(places)))
-	instance := k.instancesFor(s)
 	outcomes := make([]outcome, len(hearings))
 	var judges sync.WaitGroup
 	for i := range hearings {
 		outcomes[i].flagged = map[int]bool{}
+		instance := k.instancesFor(list)
 		judges.Go(func() {
 			for _, place := range places[i*len(places)/len(hearings) : (i+1)*len(places)/len(hearings)] {
 				if ctx.Err() != nil {
@@ -144,7 +135,7 @@ func (k *checker) runTogether(ctx context.Context, list []*candidate, places []i
 	for n, c := range list {
 		var parts []*evidence
 		for i := range hearings {
-			parts = append(parts, &hearings[i].evidence[n])
+			parts = append(parts, hearings[i].evidence[n])
 		}
 		c.settle(parts)
 		c.Sampled = len(places) < k.seen.Count
@@ -158,21 +149,18 @@ func (k *checker) runTogether(ctx context.Context, list []*candidate, places []i
 	return all, ctx.Err()
 }
 
-// instancesFor returns Seen.Instance with the values that the rules of a specification will get.
-func (k *checker) instancesFor(s *spec.Specification) func(place int) Instance {
+// instancesFor returns Seen.Instance with the values that some rules will get. The result is for one goroutine, and has its own readers.
+func (k *checker) instancesFor(list []*candidate) func(place int) Instance {
+	values := eventlog.NewValues(k.seen.Notation)
 	read := fields{}
-	rewrites := false
-	for name := range s.Data {
-		read[name] = k.fields[name]
-		rewrites = rewrites || read[name].reader != nil
+	for name := range k.with(list...).Data {
+		if f := *k.fields[name]; f.reader != nil {
+			f.decide(values, f.kind)
+			read[name] = &f
+		}
 	}
-	if !rewrites {
+	if len(read) == 0 {
 		return k.seen.Instance
 	}
-	return func(place int) Instance {
-		in := k.seen.Instance(place)
-		k.readers.Lock()
-		defer k.readers.Unlock()
-		return read.rewritten(in)
-	}
+	return func(place int) Instance { return read.rewritten(k.seen.Instance(place)) }
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/spec"
 )
 
@@ -44,11 +45,37 @@ type hearing struct {
 	initial string
 	// list has the rules in the order of the specification, and then the timeouts. evidence has an element for each.
 	list     []*candidate
-	evidence []evidence
+	evidence []*evidence
 	// passed has the last count of the judge for each rule.
 	passed []uint64
 	// ofBeginnings is set if a rule is about the beginning of an instance.
 	ofBeginnings bool
+	// short, unless it is nil, lacks the simple rules. It hears the instances that pass screen, and adds to the same evidence.
+	short  *hearing
+	screen *screen
+}
+
+// newHearing returns a hearing for the rules and then the timeouts of one specification. It adds to gathered.
+func (k *checker) newHearing(list []*candidate, gathered map[*candidate]*evidence) (*hearing, error) {
+	def, err := compile.Specification(k.with(list...).Proto())
+	if err != nil {
+		return nil, err
+	}
+	judge, err := logcheck.NewPlanJudge(def)
+	if err != nil {
+		return nil, err
+	}
+	h := &hearing{judge: judge, initial: k.initial, list: list, passed: make([]uint64, len(def.Rules))}
+	for _, c := range list {
+		gathered[c] = cmp.Or(gathered[c], &evidence{})
+		h.evidence = append(h.evidence, gathered[c])
+		h.ofBeginnings = h.ofBeginnings || slices.Contains(c.Actions, spec.Initialisation)
+	}
+	if slices.ContainsFunc(list, isSimple) {
+		h.screen = newScreen(list)
+		h.short, err = k.newHearing(only(list, isSimple, false), gathered)
+	}
+	return h, err
 }
 
 // verdict is what the judge says about a plan. Bit n of passed is set if a step fulfilled rule n.
@@ -70,6 +97,14 @@ func (h *hearing) play(p *logcheck.Plan, until time.Time) verdict {
 
 // hear adds the evidence of an instance, and returns its findings.
 func (h *hearing) hear(in *Instance) []logcheck.Finding {
+	if h.short != nil {
+		if supported, ok := h.screen.passes(in); ok {
+			for i, e := range h.evidence {
+				e.support += int(supported >> i & 1)
+			}
+			return h.short.hear(in)
+		}
+	}
 	live := h.play(&in.Plan, in.Until)
 	// Of existing rows, Spex checks only the rules that read totals. For the other rules, the rows are played as if they came now.
 	var children, own verdict
@@ -80,7 +115,7 @@ func (h *hearing) hear(in *Instance) []logcheck.Finding {
 		own = h.play(&logcheck.Plan{Case: eventlog.Case{ID: in.ID, Meta: in.Meta}, Start: logcheck.Start{State: in.Start.State}, After: 1}, time.Time{})
 	}
 	for i, c := range h.list {
-		e := &h.evidence[i]
+		e := h.evidence[i]
 		exception, unchecked := c.exception(live.findings)
 		held := live.passed&(1<<i) != 0
 		addRows := func(v verdict) {

@@ -32,6 +32,8 @@ type field struct {
 	kind typesv1.DataType
 	// reader rewrites the values as a log or a mapping will, once the type is declared. It is nil if rules read them as they are.
 	reader *eventlog.FieldReader
+	// lastText is the value that reader got last, and lastRead its result. The steps of an instance often repeat a value.
+	lastText, lastRead string
 	// values has some distinct values, and whole is set if they are whole numbers.
 	values []string
 	whole  bool
@@ -97,10 +99,14 @@ func (f *field) decide(values *eventlog.Values, declared typesv1.DataType) {
 
 // read returns a value as rules will get it, and "" for a missing one.
 func (f *field) read(text string) string {
-	if f.reader != nil {
-		text, _ = f.reader.Read(text, false)
+	if f.reader == nil {
+		return text
 	}
-	return text
+	if text != f.lastText {
+		f.lastText = text
+		f.lastRead, _ = f.reader.Read(text, false)
+	}
+	return f.lastRead
 }
 
 // numberScale makes amounts whole, so that floating point adds them exactly.
@@ -216,12 +222,13 @@ func (all fields) cells(d rules.Data) (list cells) {
 // rewritten returns an instance whose values are as rules will get them.
 func (all fields) rewritten(in Instance) Instance {
 	data := func(d rules.Data) rules.Data {
-		var b []byte
+		b := make([]byte, 0, 512)
 		for name, text := range d.All() {
 			if f := all[name]; f != nil {
-				if text = f.read(text); text != "" {
-					b = rules.AppendField(b, name, text)
-				}
+				text = f.read(text)
+			}
+			if text != "" {
+				b = rules.AppendField(b, name, text)
 			}
 		}
 		return rules.Data(b)

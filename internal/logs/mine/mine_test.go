@@ -1,12 +1,15 @@
 package mine
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
@@ -48,7 +51,14 @@ func logOf(cases int, columns string, tell func(*story)) string {
 	return s.out.String()
 }
 
-func open(t *testing.T, text string) *eventlog.Log {
+// tester is a test, or a run of a property.
+type tester interface {
+	rapid.TB
+	Cleanup(func())
+	Context() context.Context
+}
+
+func open(t tester, text string) *eventlog.Log {
 	t.Helper()
 	o := eventlog.Options{Columns: eventlog.Columns{Case: "id", Activity: "action", State: "state", Timestamp: "time"}}
 	if strings.HasPrefix(text, "<") {
@@ -63,7 +73,7 @@ func open(t *testing.T, text string) *eventlog.Log {
 }
 
 // mined returns the draft of a log. Its text must be its specification and pass lint, and a check of the log must find just its exceptions.
-func mined(t *testing.T, text string) *Draft {
+func mined(t tester, text string) *Draft {
 	t.Helper()
 	d, err := FromLog(t.Context(), open(t, text), LogOptions{Name: "x", Rules: true, Now: began.AddDate(9, 0, 0)})
 	if err != nil {
@@ -94,7 +104,11 @@ func mined(t *testing.T, text string) *Draft {
 	var found, named []string
 	if _, err := (logcheck.Job{Reading: reading, Cases: reading.Cases(), End: log.Latest, Each: func(r *logcheck.Result) error {
 		for _, f := range r.Findings {
-			found = append(found, f.Case+" "+f.Rule)
+			if f.Kind != logcheck.Unchecked {
+				found = append(found, f.Case+" "+f.Rule)
+			} else if !slices.ContainsFunc(d.Rules, func(r Rule) bool { return r.Name == f.Rule && r.Unchecked+r.Broken > 0 }) {
+				t.Errorf("the draft does not say that %s is unchecked", f.Rule)
+			}
 		}
 		return nil
 	}}).Run(t.Context()); err != nil {
@@ -107,6 +121,9 @@ func mined(t *testing.T, text string) *Draft {
 			}
 			named = append(named, e.ID+" "+r.Name)
 		}
+	}
+	for _, e := range d.Forbidden {
+		named = append(named, e.ID+" ")
 	}
 	slices.Sort(found)
 	if slices.Sort(named); !slices.Equal(slices.Compact(found), slices.Compact(named)) {
@@ -210,7 +227,7 @@ func TestKeysAndKinds(t *testing.T) {
 }
 
 func TestDeadlines(t *testing.T) {
-	d := mined(t, logOf(600, "case:plan due", func(s *story) {
+	d := mined(t, logOf(2000, "case:plan due", func(s *story) {
 		plan := []string{"free", "paid"}[s.n%2]
 		s.step("create", "queued", 0, "case:plan", plan)
 		switch s.n {
@@ -293,15 +310,15 @@ func TestLargeLog(t *testing.T) {
 	d := mined(t, logOf(cases, "limit amount", func(s *story) {
 		limit := 10 + s.IntN(500)
 		amount := limit
-		if s.n%500 == 1 {
+		if s.n%1000 == 501 {
 			amount++
 		}
 		if s.step("pay", "paid", 0, "limit", limit, "amount", amount); s.n%(cases/MinSupport) == 0 {
 			s.step("refund", "", time.Hour, "limit", limit, "amount", min(limit, 1+s.IntN(2*limit)))
 		}
 	}))
-	has(t, d.Rules, "pay: data.amount == meta.limit !c1 !c501 !c1001 !c1501 !c2001 !c2501", "refund: count.refund == 0")
-	if r := d.Rules[0]; r.Support != cases-6 || r.Sampled {
+	has(t, d.Rules, "pay: data.amount == meta.limit !c501 !c1501 !c2501", "refund: count.refund == 0")
+	if r := d.Rules[0]; r.Support != cases-3 || r.Sampled {
 		t.Errorf("%+v", r)
 	}
 }

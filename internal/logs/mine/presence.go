@@ -58,6 +58,7 @@ func (s *sample) given(f *field, actions []*action) *candidate {
 			continue
 		}
 		if t := count(func(c cell) bool { return c.n != absent && sign.test(c.n) }); t.grade() == holds {
+			c.sign = sign.test
 			c.Require += " && " + path("data", f.name) + " " + sign.operator + " 0"
 			c.says = "Each %s has its " + plain(f.name) + ", which is " + sign.words + "."
 			break

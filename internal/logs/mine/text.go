@@ -60,12 +60,7 @@ func (c *candidate) name(taken map[string]bool) {
 func (c *candidate) describe() {
 	switch n := len(c.Actions); {
 	case c.parts != nil:
-		var sentences []string
-		for _, part := range c.parts {
-			part.describe()
-			sentences = append(sentences, part.Says)
-		}
-		c.Says = strings.Join(sentences, " ")
+		c.Says = joinedSentences(c.parts)
 	case c.hint != nil:
 		c.Says = c.hint.Description + "."
 	case n == 0:
@@ -78,6 +73,28 @@ func (c *candidate) describe() {
 	if c.Description = c.Says; c.Support+c.Broken > 0 {
 		c.Description += " " + c.evidence()
 	}
+}
+
+// joinedSentences describes the conditions of a joined rule. Conditions that only ask for fields share one sentence.
+func joinedSentences(parts []*candidate) string {
+	var sentences, names []string
+	for _, part := range parts {
+		part.describe()
+		sentences = append(sentences, part.Says)
+		if part.form == parts[0].form && part.sign == nil {
+			names = append(names, part.about)
+		}
+	}
+	if len(names) < len(parts) || !isSimple(parts[0]) {
+		return strings.Join(sentences, " ")
+	}
+	all := *parts[0]
+	all.says = "Each %s has its " + plainList(names, "and") + "."
+	if all.form == unchangedForm {
+		all.says = "The " + plainList(names, "and") + " of an instance are the same at each %s."
+	}
+	all.describe()
+	return all.Says
 }
 
 // evidence returns the support and the waits as sentences.

@@ -31,23 +31,30 @@ func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 relation: the state is the last activity, unless --state names a column, and each
 step that occurs in the log is a transition. With --state, an event __initialisation__
 names the initial state. The specification has the line model: specification, so that every
-step is checked from the first one. A note says which share of future steps is expected to be new.
+step is checked from the first one.
 
-With --rules it also proposes timeouts and up to a dozen rules that held in at least 30
-instances and 99 of 100: what always follows and how soon, sums that are never exceeded,
-once only, the same value as before, and fields that are always there. Exceptions are named,
-since they may be faults. Weaker rules, and those that held in 95 of 100, stand as comments.
+Each transition has its count. One that at most 1 in 200 instances took is marked as rare,
+with an example, since it may be a bug. In a small log, one or two instances are rare too.
+From 50 instances on, a note says which share of future instances the draft is expected to
+flag. For that, each instance is judged by the transitions of all others. With --rules, a
+random fifth of the instances, at most 2,000, is also judged by rules mined without them.
+
+With --rules it also proposes the timeouts and rules that held in at least 30 instances:
+what always follows and how soon, amounts and sums that are never exceeded, an amount that
+is 0 in a state, once only, the same value as before, and fields that are always there.
+A rule may have 1 exception in 1,000 instances, and a close comparison of values one in any
+case. With up to 5 in 100 it is a comment. Exceptions are named, since they may be faults.
 What the transitions or another rule imply is left out. Totals and deadlines are also tried
 per one field.
 
 A time limit is three times the longest wait (six times with under 100 waits), and at least
-a minute. One wait in 200 may be an exception instead. 30 instances must be older than the
-limit, so no limit is longer than the log.
+a minute. Up to one wait in 200 that is far beyond the others counts as an exception.
+30 instances must be older than the limit, so no limit is longer than the log.
 
 Every other column is a field, typed by its values. It is metadata if it has the prefix
-case:, or one value in all events of each case. Only the first 64 bytes of a value are
-compared. The search samples up to 2,000 instances for each action, and their first 1,000
-steps. What it proposes is then checked against all instances.
+case:, or one value in all events of each case. A column with values of over 60 bytes is
+left out, with a note. The search samples up to 2,000 instances for each action, and their
+first 1,000 steps. What it proposes is then checked against all instances.
 
 The YAML goes to stdout, or to the file of --out. With -o json the specification is
 printed as by 'spex spec get -o json'.
@@ -93,10 +100,7 @@ func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flag
 	o.Progress = &mine.Progress{}
 	o.Reading = logcheck.Options{ActivityNamed: c.Flags().Changed("activity"), OldStateNamed: c.Flags().Changed("from-state")}
 	var read atomic.Bool
-	o.Read = func() {
-		read.Store(true)
-		debug.SetGCPercent(3 * logfile.GCPercent) // the table is gone, and the judge makes much garbage
-	}
+	o.Read = func() { read.Store(true) }
 	progress := a.StartProgress(func() string {
 		if !read.Load() {
 			return logfile.ProgressLine(log.Progress())

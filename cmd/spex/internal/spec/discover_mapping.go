@@ -25,9 +25,8 @@ const defaultWatch = time.Minute
 
 const discoverMappingHelp = `
 A file that ends in .yaml or .yml is a mapping of 'spex ingest'. Then the source is watched
-for the time of --for, or until it ends or you press Ctrl-C, and each transition gets its
-count as a comment. Nothing is confirmed to the source. --name is needed only to choose
-among several specifications of the mapping.
+for the time of --for, or until it ends or you press Ctrl-C. Nothing is confirmed to the
+source. --name is needed only to choose among several specifications of the mapping.
 
 The result allows all that was seen, bugs included: remove those, and add what is too rare to
 have been seen. A state without a way out is final. If the mapping has no action, actions are
