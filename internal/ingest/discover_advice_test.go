@@ -66,6 +66,9 @@ func TestPromiseOfADiscovery(t *testing.T) {
 	if d.HeldOut != (mine.HeldOut{Instances: 100, Flagged: 3}) || !slices.Equal(d.Rare, rare) {
 		t.Errorf("a rule, a transition and a stay each flag one instance: %v, %v", d.HeldOut, d.Rare)
 	}
+	if !strings.Contains(string(d.Text), "# seen 100 times in new, seen once in paid\n") {
+		t.Errorf("the stay lacks its counts:\n%s", d.Text)
+	}
 	advice.Stays = func(*spec.Specification, map[string]map[string]int64) []spec.Stay {
 		return []spec.Stay{{Actions: []string{"note"}}}
 	}

@@ -128,17 +128,40 @@ func (t *Traffic) flagged() map[string]bool {
 	return ids
 }
 
+// stayComments returns a line with the counts of each stay that was seen, by the line of the stay.
+func (t *Traffic) stayComments(s *spec.Specification) map[string]string {
+	comments := map[string]string{}
+	for _, stay := range s.Stays {
+		var counts []string
+		for _, state := range stay.States {
+			var n int64
+			for _, action := range stay.Actions {
+				n += t.Uses[spec.Transition{From: state, Action: action, To: state}].Count
+			}
+			if n > 0 {
+				counts = append(counts, seenTimes(n)+" in "+state)
+			}
+		}
+		if len(counts) > 0 {
+			comments["  - "+stay.String()+"\n"] = "    # " + oneLine(strings.Join(counts, ", ")) + "\n"
+		}
+	}
+	return comments
+}
+
 // transitionsText adds the evidence to plain, which is the YAML of the draft without rules.
 func (d *Draft) transitionsText(plain []byte, t *Traffic) []byte {
 	rare := map[spec.Transition]RareTransition{}
 	for _, r := range d.Rare {
 		rare[r.Transition] = r
 	}
+	stays := t.stayComments(d.Spec)
 	var out bytes.Buffer
 	moves := d.Spec.Moves()
 	for line := range bytes.Lines(plain) {
 		if len(moves) == 0 || !bytes.HasPrefix(line, []byte("  - {")) {
 			out.Write(line)
+			out.WriteString(stays[string(line)])
 			continue
 		}
 		comment := cmp.Or(t.Remarks[moves[0]], seenTimes(t.Uses[moves[0]].Count))
