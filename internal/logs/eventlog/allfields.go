@@ -1,8 +1,11 @@
 package eventlog
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/spec"
@@ -19,13 +22,46 @@ func (l *Log) ReadAllFields() {
 	if s, ok := l.src.(*xesSource); ok {
 		s.own.keepsOthers, s.values.keepsOthers = true, true
 	}
-	for _, column := range slices.Compact(slices.Sorted(slices.Values(l.OtherColumns()))) {
-		switch m := (Meta{Column: column}); {
-		case len(column) > maxValueBytes || m.Name() == "":
-		case !strings.HasPrefix(column, "case:"):
-			l.src.wantData(m)
-		case len(l.opts.Meta) < spec.MaxMetaKeys:
-			l.src.wantMeta(m)
+	columns := l.OtherColumns()
+	slices.SortFunc(columns, func(a, b string) int { return strings.Compare(tidy(a), tidy(b)) })
+	metaBytes := 0
+	for i, column := range columns {
+		name, ofCase := strings.CutPrefix(tidy(column), "case:")
+		size := len(name) + maxValueBytes
+		switch {
+		case !isFieldName(name):
+			l.noteLeftOut(column, fmt.Sprintf("give it a name of 1 to %d bytes, without control characters", spec.MaxNameBytes))
+		case i > 0 && tidy(columns[i-1]) == tidy(column):
+			l.noteLeftOut(column, "an earlier column has the same name")
+		case !ofCase:
+			l.src.wantData(Meta{Key: name, Column: column})
+		case len(l.opts.Meta) == spec.MaxMetaKeys || metaBytes+size > spec.MaxMetaBytes:
+			l.noteLeftOut(column, "an instance has no room for more metadata")
+		default:
+			metaBytes += size
+			l.src.wantMeta(Meta{Key: name, Column: column})
+		}
+	}
+}
+
+// isFieldName reports whether a specification can declare a field with a name.
+func isFieldName(name string) bool {
+	return name != "" && len(name) <= spec.MaxNameBytes && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
+func (l *Log) noteLeftOut(column, why string) {
+	l.notes.say("the column %.80q was not searched for rules: %s", column, why)
+}
+
+// noteLeftOutAttributes names the first attribute of the traces, and of the events, that takeOther has not kept.
+func (l *Log) noteLeftOutAttributes() {
+	s, isXES := l.src.(*xesSource)
+	if !isXES {
+		return
+	}
+	for _, key := range []string{s.own.leftOut, s.values.leftOut} {
+		if key != "" {
+			l.noteLeftOut(key, fmt.Sprintf("only %d attributes of a trace or event are, with keys of one line and up to %d bytes", spec.MaxMetaKeys, maxValueBytes))
 		}
 	}
 }
@@ -45,7 +81,7 @@ func (l *Log) allData(line int, cell func(i int) string) (rules.Data, error) {
 	b := make([]byte, 0, 256)
 	for i, m := range l.opts.Data {
 		if text := clean(cell(i)); text != "" {
-			b = rules.AppendField(b, m.Column, cutValue(text))
+			b = rules.AppendField(b, m.Name(), cutValue(text))
 		}
 	}
 	return rules.Data(b), l.spend(len(b), line)
@@ -53,10 +89,17 @@ func (l *Log) allData(line int, cell func(i int) string) (rules.Data, error) {
 
 // takeOther keeps an attribute that nobody wanted by name.
 func (v *xesValues) takeOther(key, value []byte) {
-	if text := clean(string(value)); text != "" && len(key) <= maxValueBytes && len(v.others) < spec.MaxMetaKeys {
-		if v.others == nil {
-			v.others = map[string]string{}
-		}
-		v.others[string(key)] = cutValue(text)
+	name := string(key)
+	text := clean(string(value))
+	if text == "" {
+		return
 	}
+	if len(name) > maxValueBytes || !isFieldName(name) || len(v.others) == spec.MaxMetaKeys {
+		v.leftOut = cmp.Or(v.leftOut, name)
+		return
+	}
+	if v.others == nil {
+		v.others = map[string]string{}
+	}
+	v.others[name] = cutValue(text)
 }

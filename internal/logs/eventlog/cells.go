@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// clean returns the value of a cell: without blanks around it, with usual blanks for line breaks, tabs and blanks that
-// do not break a line, and empty if it stands for a missing value.
-func clean(cell string) string {
+// tidy returns a text without blanks around it, and with usual blanks for line breaks, tabs and blanks that do not break a line.
+func tidy(cell string) string {
 	if cell == "" {
 		return ""
 	}
@@ -22,6 +21,12 @@ func clean(cell string) string {
 			break
 		}
 	}
+	return cell
+}
+
+// clean returns the value of a cell, for data and metadata alike: its tidy text, or "" if that stands for a missing value.
+func clean(cell string) string {
+	cell = tidy(cell)
 	if len(cell) < 2 || len(cell) > maxMissing {
 		return cell
 	}

@@ -205,6 +205,8 @@ type Log struct {
 	// fields has a reader for each declared field that is no text.
 	fields map[string]*FieldReader
 	values *Values
+	// literal has the text fields whose placeholders rules take for values.
+	literal []string
 	// allFields is set by ReadAllFields.
 	allFields bool
 	span      span
@@ -258,6 +260,7 @@ func (l *Log) Cases() iter.Seq2[Case, error] {
 			l.counts.pass(NotSelected, l.counts.open(), 0)
 		}
 		l.noteEncoding()
+		l.noteLeftOutAttributes()
 		if err != nil && !stopped {
 			yield(Case{}, err)
 		}

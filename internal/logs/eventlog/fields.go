@@ -16,6 +16,8 @@ type Field struct {
 	// OfEvent and OfCase say where the column with this name goes: to Event.Data, to Case.Meta, or to both. The column
 	// "case:NAME", and in XES the attribute of the trace, always goes to Case.Meta.
 	OfEvent, OfCase bool
+	// Literals are the constants in the rules that read the field. A text such as N/A among them is a value.
+	Literals []string
 }
 
 // Declare reads the fields from the columns with their names, as far as the log has them and the options name no others.
@@ -25,6 +27,9 @@ func (l *Log) Declare(fields []Field) {
 	for _, f := range fields {
 		if r := l.values.Field(f.Name, f.Type); !r.IsText() {
 			l.fields[f.Name] = r
+		}
+		if slices.ContainsFunc(f.Literals, isPlaceholder) {
+			l.literal = append(l.literal, f.Name)
 		}
 		given := func(m Meta) bool { return m.Name() == f.Name }
 		if f.OfEvent && !slices.ContainsFunc(l.opts.Data, given) {

@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/internal/text/quantity"
@@ -25,6 +26,8 @@ func (s *tableSource) findFields() {
 		for i, m := range named {
 			if r := l.fields[m.Name()]; r != nil {
 				s.fields = append(s.fields, fieldColumn{FieldReader: r, at: at[i]})
+			} else if !slices.Contains(l.literal, m.Name()) {
+				s.texts = append(s.texts, textColumn{field: m.Name(), at: at[i]})
 			}
 		}
 	}

@@ -182,7 +182,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 	if c.extra != nil {
 		more = *c.extra
 	}
-	meta, err := s.log.meta(int(c.line), more.meta)
+	meta, err := s.log.meta(int(c.line), s.metaOf(&more))
 	if err != nil {
 		return Case{}, err
 	}
@@ -210,7 +210,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			out.Events[i].From = s.names.oldStateName(*s.from.at(at))
 		}
 		if len(s.dataAt) > 0 {
-			if out.Events[i].Data, err = s.log.converted(*s.data.at(at), int(e.line)); err != nil {
+			if out.Events[i].Data, err = s.log.converted(s.dataOf(at), int(e.line)); err != nil {
 				return Case{}, err
 			}
 		}

@@ -204,6 +204,9 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 		s.aside.see(&s.times, text)
 		return nil
 	}
+	for i := range s.texts {
+		s.texts[i].see(row, &e)
+	}
 	if err := s.keepOthers(row, line); err != nil {
 		return err
 	}

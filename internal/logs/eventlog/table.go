@@ -172,7 +172,7 @@ func findHeader(rows [][]string, wanted []string) (header, found, most int) {
 	return header, found, most
 }
 
-// column returns the position of a column in the header, or -1. Blanks around the names and the case of
+// column returns the position of a column in the header, or -1. Blanks around the names, line breaks and the case of
 // letters count only where columns differ in nothing else.
 func column(header []string, name string) int {
 	if i := slices.Index(header, name); i >= 0 {
@@ -180,7 +180,7 @@ func column(header []string, name string) int {
 	}
 	at := -1
 	for i, h := range header {
-		if strings.EqualFold(strings.TrimSpace(h), strings.TrimSpace(name)) {
+		if strings.EqualFold(tidy(h), tidy(name)) {
 			if at >= 0 {
 				return -1
 			}

@@ -15,6 +15,8 @@ type caseExtra struct {
 	begin   *Begin
 	beginAt moment
 	meta    []string // values of the columns metaAt; nil while there is none
+	// placeholders is like meta, for the placeholders that came before any value.
+	placeholders []string
 }
 
 // more returns what most cases do not have, so that it can be changed.
@@ -28,15 +30,24 @@ func (c *tableCase) more() *caseExtra {
 // addMeta stores the values that the case does not have yet. It returns their length.
 func (c *tableCase) addMeta(record []string, at []int) (stored int) {
 	for i, field := range at {
-		value := strings.TrimFunc(raw(record, field), isInvisible)
-		if clean(value) == "" || c.extra != nil && c.extra.meta != nil && c.extra.meta[i] != "" {
+		if c.extra != nil && raw(c.extra.meta, i) != "" {
 			continue
 		}
-		more := c.more()
-		if more.meta == nil {
-			more.meta = make([]string, len(at))
+		value := clean(raw(record, field))
+		if value == "" {
+			continue
 		}
-		more.meta[i] = strings.Clone(value)
+		values := &c.more().meta
+		if isPlaceholder(value) {
+			values = &c.extra.placeholders
+		}
+		if *values == nil {
+			*values = make([]string, len(at))
+		}
+		if (*values)[i] != "" {
+			continue
+		}
+		(*values)[i] = strings.Clone(value)
 		stored += len(value)
 	}
 	return stored

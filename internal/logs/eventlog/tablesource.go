@@ -67,6 +67,9 @@ type tableSource struct {
 	data pages[rules.Data]
 	// fields are the columns whose values are rewritten for rules.
 	fields []fieldColumn
+	// texts are the columns of the other fields. emptied has the fields in which a placeholder has proved to be a missing value.
+	texts   []textColumn
+	emptied []string
 	// from has the old state of each of events, as nameTable.oldState returns it, if there is such a column.
 	from pages[uint32]
 	// inOrder means that the file has the events of each case in order, in one direction or the other.
@@ -224,6 +227,7 @@ func (s *tableSource) run(yield func(Case) bool) error {
 	if err := s.settleFields(); err != nil {
 		return err
 	}
+	s.settlePlaceholders()
 	s.times.note(&s.log.notes)
 	read := 0
 	defer func() {

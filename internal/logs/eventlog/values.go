@@ -87,7 +87,8 @@ func (r *FieldReader) Read(text string, isNumber bool) (string, error) {
 		}
 		return text, nil
 	}
-	if text = clean(text); text == "" {
+	text = clean(text)
+	if text == "" || isPlaceholder(text) {
 		return "", nil
 	}
 	switch r.kind {
@@ -136,6 +137,9 @@ func (r *FieldReader) duration(text string) string {
 // MayMean reports whether a text may be read as a value, which is "" for a missing one. Releases up to 5a22e39 stored such texts as
 // they were written.
 func MayMean(kind typesv1.DataType, text, value string) bool {
+	if value == "" && isPlaceholder(text) {
+		return true
+	}
 	for _, mark := range []quantity.Mark{quantity.Point, quantity.Comma} {
 		r := NewValues(Notation{DecimalMark: mark}).Field("", kind)
 		r.inDays = true

@@ -355,7 +355,8 @@ func (s *xesSource) hold(id string, line int) error {
 	}
 	values := make([]string, len(s.log.opts.Meta))
 	for i := range values {
-		values[i], _ = s.own.get(i + 1)
+		text, _ := s.own.get(i + 1)
+		values[i] = clean(text)
 	}
 	if c.Meta, err = s.log.meta(line, values); err != nil {
 		return err

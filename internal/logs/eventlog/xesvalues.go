@@ -17,6 +17,8 @@ type xesValues struct {
 	// others has the attributes that are not wanted, if keepsOthers is set.
 	others      map[string]string
 	keepsOthers bool
+	// leftOut is the first key in the log for which others had no room.
+	leftOut string
 }
 
 // want sets the keys of the wanted attributes. Their places are the arguments of get and bytes.

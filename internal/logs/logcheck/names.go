@@ -106,7 +106,23 @@ func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
 	ofCase, ofEvent := fieldsOfRules(def)
 	for _, f := range def.GetData() {
 		name := f.GetName()
-		fields = append(fields, eventlog.Field{Name: name, Type: f.GetType(), OfCase: ofCase[name], OfEvent: ofEvent[name] || !ofCase[name]})
+		fields = append(fields, eventlog.Field{
+			Name: name, Type: f.GetType(), OfCase: ofCase[name], OfEvent: ofEvent[name] || !ofCase[name], Literals: literalsBeside(def, name),
+		})
 	}
 	return fields
+}
+
+// literalsBeside returns the constants in the rules that read a field.
+func literalsBeside(def *typesv1.Specification, field string) (literals []string) {
+	reads := func(in *typesv1.Instruction) bool { return in.GetField() == field }
+	for _, r := range def.GetRules() {
+		if !slices.ContainsFunc(r.GetProgram(), reads) {
+			continue
+		}
+		for _, in := range r.GetProgram() {
+			literals = append(literals, in.GetLiterals()...)
+		}
+	}
+	return literals
 }
