@@ -62,7 +62,7 @@ func advisedDraftOf(t *testing.T, advice Advice, steps []*request) (*mine.Draft,
 
 func TestRulesFromExistingRows(t *testing.T) {
 	var steps []*request
-	for n := range 300 {
+	for n := range 2100 {
 		price, id := 20+n*37%400, fmt.Sprint("o", n)
 		rows := []*typesv1.PastStep{{Action: "charge", Data: amount(price), Once: 1}, {Action: "refund", Data: amount(price / 2), Once: 2}}
 		if n%3 == 0 {
@@ -84,10 +84,10 @@ func TestRulesFromExistingRows(t *testing.T) {
 	steps = append(steps, &request{Id: "o3", Action: "refund", Data: amount(1), Once: &typesv1.Once{Key: 9}, EventTime: second(1)})
 	_, got := draftOf(t, steps)
 	for _, want := range []string{
-		"sum.refund.amount + data.amount <= meta.amount (297) !o3 !o9 (existing rows)\n",
-		"data.amount == meta.amount (298) !o10 (existing rows)\n",
-		"count.charge == 0 (298) !o11 (existing rows)\n",
-		"has(data.amount) && data.amount > 0 (299)\n",
+		"sum.refund.amount + data.amount <= meta.amount (2097) !o3 !o9 (existing rows)\n",
+		"data.amount == meta.amount (2098) !o10 (existing rows)\n",
+		"count.charge == 0 (2098) !o11 (existing rows)\n",
+		"has(data.amount) && data.amount > 0 (2099)\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %s in\n%s", want, got)

@@ -60,7 +60,7 @@ type tester interface {
 
 func open(t tester, text string) *eventlog.Log {
 	t.Helper()
-	o := eventlog.Options{Columns: eventlog.Columns{Case: "id", Activity: "action", State: "state", Timestamp: "time"}}
+	o := eventlog.Options{Columns: eventlog.Columns{Case: "id", Activity: "action", State: "state", Timestamp: "time"}, Quotes: eventlog.QuotesDouble}
 	if strings.HasPrefix(text, "<") {
 		o = eventlog.Options{}
 	}
