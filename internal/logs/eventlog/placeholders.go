@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // isPlaceholder reports whether a value is what some programs write into an empty cell. In a field that is no text, a placeholder is
@@ -104,9 +105,23 @@ func (s *tableSource) metaOf(c *caseExtra) []string {
 	values := slices.Clone(c.placeholders)
 	for i, m := range s.log.opts.Meta {
 		isTyped := s.log.fields[m.Name()] != nil
+		if s.log.allFields && values[i] != "" { // no type is declared yet, and a check with the mined type must read the same value
+			isTyped = looksTyped(raw(c.meta, i), s.log.Notation())
+		}
 		if values[i] == "" || isTyped || slices.Contains(s.emptied, m.Name()) {
 			values[i] = raw(c.meta, i)
 		}
 	}
 	return values
+}
+
+// looksTyped reports whether a text can be read as a number, a time, a duration or a bool.
+func looksTyped(text string, n Notation) bool {
+	kinds := []typesv1.DataType{
+		typesv1.DataType_DATA_TYPE_NUMBER, typesv1.DataType_DATA_TYPE_TIME, typesv1.DataType_DATA_TYPE_DURATION, typesv1.DataType_DATA_TYPE_BOOL,
+	}
+	return text != "" && slices.ContainsFunc(kinds, func(kind typesv1.DataType) bool {
+		value, err := NewValues(n).Field("", kind).Read(text, false)
+		return err == nil && rules.Valid(kind, value)
+	})
 }

@@ -157,6 +157,18 @@ func TestHeldOutInstancesShowWhatADraftWillFlag(t *testing.T) {
 	}
 }
 
+func TestMetadataThatBeginsWithAPlaceholder(t *testing.T) {
+	d := mined(t, logOf(60, "case:quote amount", func(s *story) {
+		var quote any = 10 + s.n
+		if s.n == 5 {
+			quote = "NA"
+		}
+		s.step("ask", "asked", 0, "case:quote", quote)
+		s.step("pay", "paid", 0, "case:quote", 10+s.n, "amount", 10+s.n)
+	}))
+	says(t, d, "equals the quote of the instance. Held in all 60 instances.")
+}
+
 // The helper mined compares the exceptions of a draft with a check of its log.
 func TestEveryDraftPassesItsOwnLog(t *testing.T) {
 	spellings := []string{"%d", "-%d", "%d.50", "%d,25", "EUR %d", "t%d", " t %d ", "%dm", "2%03d-01-02 10:00:00", "\"a\n%d\"", "a\u00a0%d", strings.Repeat("long", 16) + "%d"}
