@@ -16,6 +16,7 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // The kinds of deviations; see spexv1.DeviationInfo.
@@ -166,6 +167,9 @@ func (v *Version) allows(d *spexv1.DeviationInfo) bool {
 		}
 		if v.table == nil {
 			v.table = lookup.New(def)
+		}
+		if t := d.Transition; t.GetAction() == spec.Unknown {
+			return v.table.ActionBetween(t.GetFrom(), t.GetTo()) != ""
 		}
 		_, reason := v.table.Find(transitionOf(d.Transition))
 		return reason == ""
