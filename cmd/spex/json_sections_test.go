@@ -12,6 +12,7 @@ var jsonCommands = []jsonSection{
 	{"spec apply", "[]spec.specAppliedJSON", "It has one element for each file, in their order."},
 	{"spec apply --dry-run", "[]spec.trialJSON", "It has one element for each file, in their order."},
 	{"spec migrate", "spec.migrationJSON", ""},
+	{"spec amend --accept", "spec.falseAlarmJSON", ""},
 	{"spec amend", "[]spec.amendedJSON", "It has one element for each file, in their order."},
 	{"spec get, spec discover", "spec.specJSON", ""},
 	{"spec list", "[]spec.specInfoJSON", "It is sorted by name."},

@@ -1,15 +1,15 @@
-// Package amend adds transitions to the document of a specification. It only inserts text, so comments, layout and order stay, and it
-// reads each result again to see that it means what it should.
+// Package amend changes the document of a specification: it adds transitions, raises time limits, and turns rules into comments. It
+// edits the text, so comments, layout and order stay, and it reads each result again to see that it means what it should.
 package amend
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/spec"
 )
 
@@ -106,10 +106,7 @@ func (a *amender) try(additions []Addition) (res Result, err error) {
 		return res, err
 	}
 	if res.Spec, err = spec.Parse(a.file, res.Document); err != nil {
-		if problem, ok := errors.AsType[*spec.ParseError](err); ok {
-			err = errors.New(problem.Message)
-		}
-		return res, fmt.Errorf("the file would not be valid: %w; add it by hand", err)
+		return res, invalid(err)
 	}
 	res.Implied, err = a.check(res.Spec, additions, last)
 	return res, err
@@ -193,24 +190,31 @@ const whole = -1
 // linesFor returns the lines that give a specification a transition. With parts, these are for the parts that move or have the action.
 func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 	if len(s.Parts) == 0 {
+		if hasLine(s, add.Transition) {
+			return nil, nil
+		}
 		return []line{{whole, add.Transition, stays(s, add.Transition), add.Comment}}, nil
 	}
-	from, to := strings.Split(add.From, ", "), strings.Split(add.To, ", ")
-	if len(from) != len(s.Parts) || len(to) != len(s.Parts) {
-		return nil, fmt.Errorf("its states do not name one state for each of the %s", wording.Count(len(s.Parts), "part"))
+	from, errFrom := split(s, add.From)
+	to, errTo := split(s, add.To)
+	if err := cmp.Or(errFrom, errTo); err != nil {
+		return nil, err
 	}
 	concerned := false
-	for i, p := range s.Parts {
+	for i, p := range systemsOf(s) {
 		t := spec.Transition{From: from[i], Action: add.Action, To: to[i]}
 		if t.From == t.To && !slices.ContainsFunc(p.Transitions, func(o spec.Transition) bool { return o.Action == t.Action }) {
 			continue
 		}
-		if concerned = true; !slices.Contains(p.Transitions, t) {
-			lines = append(lines, line{i, t, stays(&spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}, t), add.Comment})
+		concerned = true
+		if !hasLine(p, t) {
+			lines = append(lines, line{i, t, stays(p, t), add.Comment})
 		}
 	}
-	if !concerned {
-		return nil, errors.New("no part has its action or changes its state; add it by hand to the part that it belongs to")
+	if !concerned { // nothing tells which part a new action belongs to, so all parts get it
+		for i, state := range from {
+			lines = append(lines, line{i, spec.Transition{From: state, Action: add.Action, To: state}, true, add.Comment})
+		}
 	}
 	return lines, nil
 }
@@ -220,4 +224,11 @@ func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 func stays(s *spec.Specification, t spec.Transition) bool {
 	return t.From == t.To && (slices.ContainsFunc(s.Stays, func(stay spec.Stay) bool { return slices.Contains(stay.Actions, t.Action) }) ||
 		slices.Contains(s.Terminal(), t.From))
+}
+
+// hasLine reports whether a system needs no line for a transition: it has the transition, or in: any will give it to a new state.
+func hasLine(s *spec.Specification, t spec.Transition) bool {
+	anywhere := func(stay spec.Stay) bool { return len(stay.States) == 0 && slices.Contains(stay.Actions, t.Action) }
+	comesWithState := t.From == t.To && slices.ContainsFunc(s.Stays, anywhere) && !slices.Contains(s.States(), t.From)
+	return comesWithState || slices.Contains(s.Transitions, t)
 }

@@ -119,7 +119,7 @@ func TestTheResultMeansNoMoreThanItSays(t *testing.T) {
 		{document: parts, add: "b+y undo a+x", lines: "[b, undo, a];[y, undo, x]"},
 		{document: parts, add: "a+x skip b+x", widen: true, lines: "[a, skip, b]"},
 		{document: parts, add: "b+y redo c+y", widen: true, lines: "[b, redo, c]", implied: "c, y --[turn]-> c, x;b, x --[redo]-> c, x"},
-		{document: parts, add: "a+x look a+x; a go b", why: "no part has its action;each of the 2 parts"},
+		{document: parts, add: "a+x look a+x; a go b", lines: "{action: look, in: [a]};{action: look, in: [x]}", why: "each of the 2 parts"},
 		{document: "name: s\ninitial_state: a\n", add: "a go b", why: "is missing"},
 	} {
 		res, err := Add("s", []byte(c.document), additions(c.add), c.widen)

@@ -78,48 +78,44 @@ func field(n *yaml.Node, name string) (key, value *yaml.Node) {
 	return nil, nil
 }
 
-// insertion is a text, and the offset at which it goes.
-type insertion struct {
-	at   int
-	text string
+// system returns the map of a part, or of the whole.
+func (d *document) system(part int) *yaml.Node {
+	_, parts := field(d.root, "parts")
+	if part == whole || parts == nil || part >= len(parts.Content) {
+		return d.root
+	}
+	return parts.Content[part]
 }
 
-// with returns the document with lines at the ends of their lists.
-func (d *document) with(lines []line) ([]byte, error) {
+// with returns the document with lines at the ends of their lists, and with further edits.
+func (d *document) with(lines []line, edits ...edit) ([]byte, error) {
 	byPart := map[int][]line{}
 	for _, l := range lines {
 		byPart[l.part] = append(byPart[l.part], l)
 	}
-	var all []insertion
-	for _, part := range slices.Sorted(maps.Keys(byPart)) { // in the order of the text
-		owner := d.root
-		if _, parts := field(d.root, "parts"); part != whole && part < len(parts.Content) {
-			owner = parts.Content[part]
-		}
-		switch key, list := field(owner, "transitions"); {
+	for _, part := range slices.Sorted(maps.Keys(byPart)) {
+		switch key, list := field(d.system(part), "transitions"); {
 		case list == nil || list.Kind != yaml.SequenceNode:
 			return nil, errors.New("the list of transitions is missing, or is an alias; add it by hand")
 		case list.Style&yaml.FlowStyle != 0:
-			all = append(all, d.inBrackets(key, list, byPart[part])...)
+			edits = append(edits, d.inBrackets(key, list, byPart[part])...)
 		default:
-			all = append(all, d.belowDashes(list, byPart[part]))
+			edits = append(edits, d.belowDashes(list, byPart[part]))
 		}
 	}
-	var b strings.Builder
-	done := 0
-	for _, in := range all {
-		b.WriteString(d.text[done:in.at] + strings.ReplaceAll(in.text, "\n", d.newline))
-		done = in.at
-	}
-	return d.encoding.NewEncoder().Bytes([]byte(b.String() + d.text[done:]))
+	return d.edited(edits)
 }
 
 // dash matches the beginning of an element of a list without brackets.
 var dash = regexp.MustCompile(`^( *)-( +|$)`)
 
-// belowDashes continues a list without brackets. Comments after its last element stay after the new ones: they may be about what follows.
-func (d *document) belowDashes(list *yaml.Node, lines []line) insertion {
-	element := list.Content[len(list.Content)-1]
+// block is an element of a list without brackets: its first and last line, and the spaces before and after its dash.
+type block struct {
+	first, last int
+	indent, gap string
+}
+
+func (d *document) blockOf(element *yaml.Node) block {
 	first, indent, gap := element.Line-1, "", " "
 	for ; first > 0; first-- { // the dash may have a line of its own
 		if m := dash.FindStringSubmatch(d.line(first)); m != nil && len(m[1]) < element.Column-1 {
@@ -136,24 +132,31 @@ func (d *document) belowDashes(list *yaml.Node, lines []line) insertion {
 		}
 		last = i
 	}
+	return block{first, last, indent, gap}
+}
+
+// belowDashes continues a list without brackets. Comments after its last element stay after the new ones: they may be about what follows.
+func (d *document) belowDashes(list *yaml.Node, lines []line) edit {
+	b := d.blockOf(list.Content[len(list.Content)-1])
+	indent, gap := b.indent, b.gap
 	form, text := notationOf(list, d.json), ""
 	for i, l := range lines {
 		text += form.comment(lines, i, indent) + "\n" + indent + "-" + gap + strings.ReplaceAll(form.element(l), "\n", "\n "+indent+gap)
 	}
-	return insertion{d.ends[last], text}
+	return insert(d.ends[b.last], text)
 }
 
 // token matches a comment, a text in quotes, a bracket or other sign, or a word, in which quotes and # mean nothing.
 var token = regexp.MustCompile(`#[^\r\n\x{85}\x{2028}\x{2029}]*|"(?:\\[\s\S]|[^"\\])*"|'(?:''|[^'])*'|[\[\]{},:]|[^\s\[\]{},]+`)
 
-// inBrackets continues a list in brackets.
-func (d *document) inBrackets(key, list *yaml.Node, lines []line) []insertion {
-	// end is the end of the last token before the closing bracket.
-	end, closing, depth := d.offset(list), 0, 0
+// closingOf returns the offset of the bracket that closes a list or a map, and the end of the last token before that.
+func (d *document) closingOf(n *yaml.Node) (end, closing int, found bool) {
+	end = d.offset(n)
+	depth := 0
 	for at := end; ; {
 		m := token.FindStringIndex(d.text[at:])
 		if m == nil {
-			return nil // the comparison of the result reports it
+			return 0, 0, false
 		}
 		closing, at = at+m[0], at+m[1]
 		sign := d.text[closing]
@@ -161,12 +164,20 @@ func (d *document) inBrackets(key, list *yaml.Node, lines []line) []insertion {
 			depth++
 		} else if sign == ']' || sign == '}' {
 			if depth--; depth == 0 {
-				break
+				return end, closing, true
 			}
 		}
 		if sign != '#' {
 			end = at
 		}
+	}
+}
+
+// inBrackets continues a list in brackets.
+func (d *document) inBrackets(key, list *yaml.Node, lines []line) []edit {
+	end, closing, found := d.closingOf(list)
+	if !found {
+		return nil // the comparison of the result reports it
 	}
 	indent := strings.Repeat(" ", key.Column+1)
 	if n := len(list.Content); n > 0 {
@@ -175,18 +186,18 @@ func (d *document) inBrackets(key, list *yaml.Node, lines []line) []insertion {
 			indent = before
 		}
 	}
-	form, comma, elements := notationOf(list, d.json), insertion{at: end}, make([]string, len(lines))
+	form, comma, elements := notationOf(list, d.json), insert(end, ""), make([]string, len(lines))
 	for i, l := range lines {
 		elements[i] = form.comment(lines, i, indent) + "\n" + indent + form.element(l)
 	}
-	added := insertion{end, strings.Join(elements, ",")}
+	added := insert(end, strings.Join(elements, ","))
 	if d.text[end-1] == ',' {
 		added.text += ","
 	} else if len(list.Content) > 0 {
 		comma.text = ","
 	}
 	if at := lineBreak.FindStringIndex(d.text[end:closing]); at != nil { // a comment stays in its line
-		added.at += at[0]
+		added = insert(end+at[0], added.text)
 	}
-	return []insertion{comma, added}
+	return []edit{comma, added}
 }

@@ -73,5 +73,10 @@ func (f notation) comment(lines []line, i int, indent string) string {
 	if f.json || lines[i].comment == "" || i > 0 && lines[i].comment == lines[i-1].comment {
 		return ""
 	}
-	return "\n" + indent + "# " + strings.Join(strings.FieldsFunc(lines[i].comment, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+	return "\n" + indent + "# " + oneLine(lines[i].comment)
+}
+
+// oneLine returns a text that cannot end its comment.
+func oneLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 }

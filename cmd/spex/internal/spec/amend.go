@@ -17,10 +17,12 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/verdict/amend"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts/ltsfile"
@@ -32,36 +34,51 @@ import (
 type amendFlags struct {
 	dryRun, widen bool
 	version       uint64
+	// The other flags are for accept.
+	accept                []string
+	owner, reason, within string
 }
 
 func newSpecAmendCommand(a *cli.App) *cobra.Command {
 	var flags amendFlags
 	cmd := &cobra.Command{
-		Use:   "amend FILE...",
-		Short: "Write the transitions that were accepted into the files of their specifications",
-		Long: `Write the transitions that were accepted, by 'spex model accept' or in the web UI, into
-the YAML file of their specification. Each goes to the end of its list, in the notation of
-that list, below a comment with its owner and reason. The rest of the file stays as it is.
-Nothing changes in the cluster until 'spex spec apply'.
+		Use:   "amend [FILE...]",
+		Short: "End a false alarm, or write accepted transitions into the file of a specification",
+		Long: `With --accept, end a false alarm. The command changes the file of the specification,
+applies it, migrates the instances, and marks the deviation fixed. Give the id that
+'spex deviations' shows, or the text of its first column. Without FILE, the command searches
+below the working directory. The file must mean the same as the newest version.
 
-The command names the acceptances that it leaves out: those that expire, those whose
-states or actions the file has lost since it was applied, and those with which the file
-would lose a transition, or allow more than was accepted. That can happen with "*" and with
-parts; --widen writes these too, and lists what else they allow. Accept an expiring
-transition again without --expires. If nothing in the file leads to its first state, accept
-that step too. Add by hand a step that begins an instance, has no action, or has a learned
-state that the file lacks. The exit status is 0 even if something is left out.
+  a forbidden step   becomes a transition, as do the forbidden steps that it led to. A step
+                     without an action gets one that is named after its target state
+  a beginning        becomes a further state in which instances may begin
+  a broken rule      becomes a comment
+  a time limit       is raised to twice the longest wait, or to --within. The waits are those
+                     of about 200 late instances at most. --within none removes the limit
 
-A step that keeps its state gets a line with in, if its action has such a line or the state
-is terminal. JSON gets no comments. A second run adds nothing. Before it replaces a file, the
-command checks that the result is the old specification with these transitions.`,
-		Example: "  spex spec amend order.yaml && spex spec apply order.yaml",
-		Args:    cli.SomeArgs("FILE"),
+If the file cannot take all deviations, or the cluster refuses it, nothing changes. After any
+other failure, run the command again. It needs the role owner.
+
+Without --accept, write the transitions that were accepted, by 'spex model accept' or in the
+web UI, into each FILE. Nothing changes in the cluster until 'spex spec apply'. The command
+names the acceptances that it leaves out, and still ends with status 0: those that expire,
+those whose states or actions the file lacks, and those with which it would lose a transition.
+
+Each change gets a comment with its owner and reason, except in JSON. The rest of the file
+stays as it is. A transition needs --widen if "*" would then allow more than was accepted.
+Without --accept, the same holds for parts.`,
+		Example: `  spex spec amend --accept 3f2a91c07e
+  spex spec amend order.yaml --accept 'timeout in state "paid"' --within 3d --reason weekends
+  spex spec amend order.yaml && spex spec apply order.yaml`,
+		Args: flags.checkArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, file := range args {
 				if format, _ := ltsfile.FormatOf(file); file == "-" || format == ltsfile.Mermaid {
 					return cli.Usagef("%s is not a YAML file: 'spex spec get NAME > NAME.yaml' writes one", file)
 				}
+			}
+			if len(flags.accept) > 0 {
+				return flags.acceptDeviations(cmd.Context(), a, cmp.Or(args...))
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				out := []amendedJSON{}
@@ -81,43 +98,59 @@ command checks that the result is the old specification with these transitions.`
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "write nothing, and show what would be added")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "change nothing, and show what would change")
 	cmd.Flags().BoolVar(&flags.widen, "widen", false, `also add transitions with which "*" or parts allow more than was accepted`)
 	cmd.Flags().Uint64Var(&flags.version, "spec-version", 0, "take the acceptances of this version (default: the newest)")
+	cmd.Flags().StringArrayVar(&flags.accept, "accept", nil, "the id or text of a `deviation` that is a false alarm; repeatable within one specification")
+	cmd.Flags().StringVar(&flags.owner, "owner", "", "with --accept: who is responsible for the decision")
+	cmd.Flags().StringVar(&flags.reason, "reason", "", "with --accept: why the alarm is false")
+	cmd.Flags().StringVar(&flags.within, "within", "", "with --accept: the new time `limit`, such as 3d, or none")
 	return cmd
+}
+
+func (f *amendFlags) checkArgs(cmd *cobra.Command, args []string) error {
+	switch accepts := len(f.accept) > 0; {
+	case !accepts && cmp.Or(f.owner, f.reason, f.within) != "":
+		return cli.Usagef("--owner, --reason and --within are for --accept")
+	case !accepts:
+		return cli.SomeArgs("FILE")(cmd, args)
+	case len(args) > 1:
+		return cli.Usagef("--accept changes one FILE: repeat --accept for each deviation")
+	case f.version != 0:
+		return cli.Usagef("--accept changes the newest version: leave out --spec-version")
+	}
+	return nil
 }
 
 // amendedJSON is one element of the answer of spec amend.
 type amendedJSON struct {
 	File     string                `json:"file"`
-	Name     string                `json:"name"`     // the name of the specification
-	Version  uint64                `json:"version"`  // the version whose acceptances were read
-	Written  bool                  `json:"written"`  // the file was changed; never with `--dry-run`
-	Differed bool                  `json:"differed"` // the file did not mean the same as that version before
-	Present  int                   `json:"present"`  // the number of accepted transitions that the file had already
-	Added    []acceptanceJSON      `json:"added"`    // the accepted transitions that it gets
-	Implied  []view.TransitionJSON `json:"implied"`  // what it then allows besides these
-	Omitted  []acceptanceJSON      `json:"omitted"`  // those that it does not get
-	Warnings []string              `json:"warnings"` // the warnings of `spex spec lint` that are new
+	Name     string                `json:"name"`              // the name of the specification
+	Version  uint64                `json:"version"`           // the version whose acceptances were read
+	Written  bool                  `json:"written"`           // the file was changed; never with `--dry-run`
+	Differed bool                  `json:"differed"`          // the file did not mean the same as that version before
+	Present  int                   `json:"present"`           // the number of accepted transitions that the file had already
+	Added    []acceptanceJSON      `json:"added"`             // the accepted transitions that it gets
+	Implied  []view.TransitionJSON `json:"implied"`           // what it then allows besides these
+	Omitted  []acceptanceJSON      `json:"omitted"`           // those that it does not get
+	Warnings []string              `json:"warnings"`          // side effects, and the warnings of `spex spec lint` that are new
+	Changes  []string              `json:"changes,omitempty"` // the changes of timeouts and initial states, in words
 }
 
 // acceptanceJSON is an accepted transition.
 type acceptanceJSON struct {
-	Transition view.TransitionJSON `json:"transition"`    // what was accepted
+	Transition view.TransitionJSON `json:"transition"`    // what was accepted, with the action that the file gives it
 	Owner      string              `json:"owner"`         // who is responsible
 	Reason     string              `json:"reason"`        // why it was accepted
 	Why        string              `json:"why,omitempty"` // why the file does not get it; absent if it does
 }
 
 func (f amendFlags) amend(ctx context.Context, a *cli.App, c *client.Client, file string) (out amendedJSON, err error) {
-	_, data, err := inputs.ReadSpecDocument(a, file)
+	s, draft, err := readToAmend(a, file)
 	if err != nil {
 		return out, err
 	}
-	s, err := compile.Parse(file, data)
-	if err != nil {
-		return out, err
-	}
+	data := draft.Document
 	applied, err := readApplied(ctx, c, s.Name, f.version)
 	if err != nil {
 		return out, fmt.Errorf("%s: %w", file, err)
@@ -129,35 +162,36 @@ func (f amendFlags) amend(ctx context.Context, a *cli.App, c *client.Client, fil
 	var lacking []acceptanceJSON
 	var additions []amend.Addition
 	inFile := namesOf(s)
+	table := lookup.New(s.Proto())
 	for _, e := range applied.acceptances {
-		t := transitionOf(e.GetTransition())
-		if inFile.transitions[t] {
+		t := falsealarm.TransitionOf(e.GetTransition())
+		if amend.Allows(table, t) {
 			out.Present++
 			continue
 		}
 		why := applied.obstacle(e, inFile)
 		if lacking = append(lacking, acceptanceJSON{view.TransitionToJSON(e.GetTransition()), e.GetOwner(), e.GetReason(), why}); why == "" {
-			additions = append(additions, amend.Addition{Transition: t, Comment: fmt.Sprintf("Accepted by %s on %s: %s", e.GetOwner(), e.GetTime().AsTime().Format(time.DateOnly), e.GetReason())})
+			additions = append(additions, amend.Addition{Transition: t, Comment: acceptedComment(e.GetOwner(), e.GetTime().AsTime(), e.GetReason())})
 		}
 	}
-	res, err := amend.Add(file, data, additions, f.widen)
+	res, err := draft.Allow(additions, f.widen)
 	if err != nil {
 		return out, err
 	}
 	for _, e := range lacking {
-		if e.Why = cmp.Or(e.Why, res.Omitted[spec.Transition{From: e.Transition.From, Action: e.Transition.Action, To: e.Transition.To}]); e.Why == "" {
+		t := spec.Transition{From: e.Transition.From, Action: e.Transition.Action, To: e.Transition.To}
+		if e.Why = cmp.Or(e.Why, res.Omitted[t]); e.Why == "" {
+			e.Transition = transitionToJSON(res.Written[t])
 			out.Added = append(out.Added, e)
 		} else {
 			out.Omitted = append(out.Omitted, e)
 		}
 	}
-	out.Implied = cli.MapSlice(res.Implied, func(t spec.Transition) view.TransitionJSON {
-		return view.TransitionJSON{From: t.From, Action: t.Action, To: t.To}
-	})
-	before := compile.Warnings(s)
-	out.Warnings = slices.DeleteFunc(compile.Warnings(res.Spec), func(w string) bool { return slices.Contains(before, w) })
+	out.Implied = cli.MapSlice(res.Implied, transitionToJSON)
+	out.Changes = draft.Changes
+	out.Warnings = newWarnings(s, draft)
 	if out.Written = len(out.Added) > 0 && !f.dryRun; out.Written {
-		err = replaceFile(file, data, res.Document)
+		err = replaceFile(file, data, draft.Document)
 	}
 	return out, err
 }
@@ -181,8 +215,37 @@ func replaceFile(file string, old, next []byte) error {
 	return atomicfile.WriteFile(path, next, info.Mode().Perm())
 }
 
-func transitionOf(t *typesv1.Transition) spec.Transition {
-	return spec.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+// readToAmend reads a file as a specification with compiled rules, and as a draft.
+func readToAmend(a *cli.App, file string) (*spec.Specification, *amend.Draft, error) {
+	_, data, err := inputs.ReadSpecDocument(a, file)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := compile.Parse(file, data)
+	if err != nil {
+		return nil, nil, err
+	}
+	draft, err := amend.NewDraft(file, data)
+	return s, draft, err
+}
+
+// acceptedComment returns the comment above a change. owner may be empty.
+func acceptedComment(owner string, at time.Time, reason string) string {
+	if owner != "" {
+		owner = " by " + owner
+	}
+	return fmt.Sprintf("Accepted%s on %s: %s", owner, at.Format(time.DateOnly), reason)
+}
+
+// newWarnings returns the warnings of a draft, and those of lint that the old specification did not have.
+func newWarnings(old *spec.Specification, draft *amend.Draft) []string {
+	before := compile.Warnings(old)
+	added := slices.DeleteFunc(compile.Warnings(draft.Spec), func(w string) bool { return slices.Contains(before, w) })
+	return append(added, draft.Warnings...)
+}
+
+func transitionToJSON(t spec.Transition) view.TransitionJSON {
+	return view.TransitionJSON{From: t.From, Action: t.Action, To: t.To}
 }
 
 // names has what a specification mentions.
@@ -228,11 +291,11 @@ func readApplied(ctx context.Context, c *client.Client, name string, version uin
 	}
 	accepted := map[spec.Transition]bool{}
 	for _, e := range v.acceptances {
-		accepted[transitionOf(e.GetTransition())] = true
+		accepted[falsealarm.TransitionOf(e.GetTransition())] = true
 	}
 	_, learned, err := c.GetModel(ctx, name, version)
 	for _, t := range learned {
-		if !accepted[transitionOf(t)] && !v.states[t.GetTo()] {
+		if !accepted[falsealarm.TransitionOf(t)] && !v.states[t.GetTo()] {
 			v.ownStates[t.GetTo()] = true
 		}
 	}
@@ -241,14 +304,12 @@ func readApplied(ctx context.Context, c *client.Client, name string, version uin
 
 // obstacle returns why an acceptance does not belong into a file that lacks it, or "".
 func (v *appliedVersion) obstacle(e *spexv1.AcceptedTransition, file names) string {
-	t := transitionOf(e.GetTransition())
+	t := falsealarm.TransitionOf(e.GetTransition())
 	switch {
 	case e.GetExpiresAt() != nil:
 		return fmt.Sprintf("it is accepted only until %s; to keep it, accept it again without --expires", cli.ShowSecond(e.GetExpiresAt().AsTime()))
-	case t.From == "":
-		return "it begins an instance, and a specification has one initial state"
-	case t.Action == spec.Unknown || t.Action == spec.Missed || t.Action == spec.Resync:
-		return "it has no action of the program; add it by hand, with a name for its action"
+	case t.From == "" && v.spec.FirstModel != typesv1.FirstModel_FIRST_MODEL_SPECIFICATION:
+		return "it begins an instance, and a learned model has one initial state"
 	case v.transitions[t]:
 		return fmt.Sprintf("version %d has it, and the file no longer does", v.version)
 	case v.actions[t.Action] && !file.actions[t.Action]:
@@ -283,15 +344,11 @@ func (r amendedJSON) draw(w io.Writer, p cli.Painter) {
 	for _, e := range r.Added {
 		cli.Printf(w, "  + %s  (%s: %s)\n", e.Transition.Show(), e.Owner, e.Reason)
 	}
-	for _, t := range r.Implied {
-		cli.Printf(w, "  + %s  (not accepted, but it follows from the file)\n", t.Show())
-	}
+	drawEffects(w, r.Implied, r.Changes)
 	for _, e := range r.Omitted {
 		cli.Printf(w, "  %s %s: %s\n", p.Paint(cli.Warn, "left out"), e.Transition.Show(), e.Why)
 	}
-	for _, warning := range r.Warnings {
-		cli.Printf(w, "  %s: %s\n", p.Paint(cli.Warn, "warning"), warning)
-	}
+	drawWarnings(w, p, r.Warnings)
 	switch {
 	case r.Written && r.Differed:
 		cli.Printf(w, "The file already differed from version %d. 'spex spec apply --dry-run %s' tries all its changes.\n", r.Version, r.File)
@@ -299,5 +356,20 @@ func (r amendedJSON) draw(w io.Writer, p cli.Painter) {
 		cli.Printf(w, "'spex spec apply %s' makes it a new version.\n", r.File)
 	case r.Differed:
 		cli.Printf(w, "The file differs from version %d until 'spex spec apply %s'.\n", r.Version, r.File)
+	}
+}
+
+func drawEffects(w io.Writer, implied []view.TransitionJSON, changes []string) {
+	for _, t := range implied {
+		cli.Printf(w, "  + %s  (not accepted, but it follows from the file)\n", t.Show())
+	}
+	for _, change := range changes {
+		cli.Printf(w, "  %s\n", change)
+	}
+}
+
+func drawWarnings(w io.Writer, p cli.Painter, warnings []string) {
+	for _, warning := range warnings {
+		cli.Printf(w, "  %s: %s\n", p.Paint(cli.Warn, "warning"), warning)
 	}
 }

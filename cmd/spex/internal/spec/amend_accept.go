@@ -1,0 +1,271 @@
+package spec
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// falseAlarmJSON is the answer of spec amend --accept.
+type falseAlarmJSON struct {
+	File       string                `json:"file"`
+	Name       string                `json:"name"`       // the name of the specification
+	Deviations []string              `json:"deviations"` // the ids of the accepted deviations
+	Written    bool                  `json:"written"`    // the file was changed; never with `--dry-run`
+	Added      []view.TransitionJSON `json:"added"`      // the transitions that the file gets
+	Implied    []view.TransitionJSON `json:"implied"`    // what it then allows besides these
+	Changes    []string              `json:"changes"`    // the changes of rules, timeouts and initial states, in words
+	Warnings   []string              `json:"warnings"`   // side effects, and the instances that kept their version
+	Version    uint64                `json:"version"`    // the version that was applied; 0 with `--dry-run`
+	Moved      uint64                `json:"moved"`      // the instances that moved to that version
+	Fixed      bool                  `json:"fixed"`      // all is done, and the deviations are marked fixed
+}
+
+// falseAlarm is a run of spec amend --accept. It prepares everything before it changes anything, and each change can be repeated.
+type falseAlarm struct {
+	flags  amendFlags
+	app    *cli.App
+	client *client.Client
+
+	// deviations has the oldest first, since one may lead to the state that another leaves.
+	deviations []*spexv1.DeviationInfo
+	mark       *spexv1.MarkDeviationsRequest
+	// base is the version that was the newest at the start.
+	base              uint64
+	document, amended []byte
+	// next is what amended means.
+	next *spec.Specification
+	out  falseAlarmJSON
+}
+
+// acceptDeviations runs spec amend --accept. Without a file, it searches for one.
+func (f amendFlags) acceptDeviations(ctx context.Context, a *cli.App, file string) error {
+	var within *time.Duration
+	if f.within == "none" {
+		within = new(time.Duration)
+	} else if f.within != "" {
+		limit, err := spec.ParseDuration(f.within)
+		if err != nil {
+			return cli.Usagef("--within: %q is neither a duration such as 15m or 2d, nor none", f.within)
+		}
+		within = &limit
+	}
+	return a.WithClient(ctx, func(c *client.Client) error {
+		r := &falseAlarm{flags: f, app: a, client: c, out: falseAlarmJSON{File: file}}
+		if err := r.find(ctx); err != nil {
+			return err
+		}
+		if err := r.prepare(ctx, within); err != nil {
+			return err
+		}
+		if f.dryRun {
+			return a.Emit(r.out, r.draw)
+		}
+		a.EndsSlowly("applying the amended file", nil)
+		if err := r.apply(context.WithoutCancel(ctx)); err != nil { // Ctrl-C must not come between the file and the cluster
+			return err
+		}
+		err := r.finish(ctx)
+		if err != nil {
+			err = fmt.Errorf("version %d is applied, but the alarm has not ended, so run the command again: %w", r.out.Version, err)
+		}
+		return errors.Join(err, a.Emit(r.out, r.draw))
+	})
+}
+
+// find reads the deviations, which must be of one specification.
+func (r *falseAlarm) find(ctx context.Context) error {
+	if r.out.File != "" {
+		s, _, err := readToAmend(r.app, r.out.File)
+		if err != nil {
+			return err
+		}
+		r.out.Name = s.Name
+	}
+	hasLimit := false
+	for _, text := range r.flags.accept {
+		d, err := falsealarm.FindDeviation(ctx, r.app, r.client, r.out.Name, text)
+		if err != nil {
+			return err
+		}
+		if advice := falsealarm.Advise(ctx, r.client, d); advice.Obstacle != "" {
+			return cli.AnswerNo("no change of the file ends %s, since %s; %s", d.GetId(), advice.Obstacle, advice)
+		}
+		if slices.Contains(r.out.Deviations, d.GetId()) {
+			continue
+		}
+		r.out.Name = d.GetSpec()
+		r.out.Deviations = append(r.out.Deviations, d.GetId())
+		r.deviations = append(r.deviations, d)
+		hasLimit = hasLimit || d.GetKind() == triage.Timeout || d.GetKind() == triage.RuleOverdue
+	}
+	if r.flags.within != "" && !hasLimit {
+		return cli.Usagef("--within is for a missed deadline or a timeout")
+	}
+	slices.SortStableFunc(r.deviations, func(a, b *spexv1.DeviationInfo) int { return cmp.Compare(triage.FirstAt(a), triage.FirstAt(b)) })
+	note := "accepted into the specification"
+	if r.flags.reason != "" {
+		note += ": " + r.flags.reason
+	}
+	r.mark = &spexv1.MarkDeviationsRequest{Ids: r.out.Deviations, State: triage.Fixed, Owner: r.flags.owner, Note: note}
+	if err := api.CheckMark(r.mark); err != nil {
+		return cli.Usagef("%v", api.ErrorOf(err).Message)
+	}
+	return nil
+}
+
+// prepare amends the document in memory.
+func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
+	applied, err := readApplied(ctx, r.client, r.out.Name, 0)
+	if err != nil {
+		return err
+	}
+	r.base = applied.version
+	if r.out.File == "" {
+		if r.out.File, err = falsealarm.FindFile(applied.spec); err != nil {
+			return err
+		}
+	}
+	file := r.out.File
+	old, draft, err := readToAmend(r.app, file)
+	if err != nil {
+		return err
+	}
+	r.document = draft.Document
+	now, err := view.ClusterClock(ctx, r.app, r.client)
+	if err != nil {
+		return err
+	}
+	editor := falsealarm.Editor{Client: r.client, Draft: draft, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
+	for _, d := range r.deviations {
+		if err := editor.Accept(ctx, d, r.comment(d, editor.Now)); err != nil {
+			return fmt.Errorf("%s cannot take %s, so nothing is changed: %w", file, d.GetId(), err)
+		}
+	}
+	r.amended = draft.Document
+	if r.next, err = compile.Parse(file, r.amended); err != nil {
+		return err
+	}
+	// The cluster has the result already if the response to an earlier run was lost.
+	if newest := applied.spec.Proto(); !proto.Equal(old.Proto(), newest) && !proto.Equal(r.next.Proto(), newest) {
+		return cli.AnswerNo("%s differs from version %d of %q, so nothing is changed: update the file, or apply it with 'spex spec apply %s', and run the command again",
+			file, r.base, old.Name, view.ShellWord(file))
+	}
+	r.out.Added = cli.MapSlice(editor.Added, transitionToJSON)
+	r.out.Implied = cli.MapSlice(editor.Implied, transitionToJSON)
+	r.out.Changes = append([]string{}, draft.Changes...)
+	r.out.Warnings = newWarnings(old, draft)
+	return nil
+}
+
+// comment says in the file why it was changed.
+func (r *falseAlarm) comment(d *spexv1.DeviationInfo, now time.Time) string {
+	reason := cmp.Or(r.flags.reason, "a false alarm")
+	return acceptedComment(r.flags.owner, now, fmt.Sprintf("%s; deviation %s, %s", reason, d.GetId(), cli.Plural(d.GetCount(), "time")))
+}
+
+// apply changes the file and the cluster. The file comes first, because only it can be taken back without a trace.
+func (r *falseAlarm) apply(ctx context.Context) error {
+	file := r.out.File
+	r.out.Written = !bytes.Equal(r.document, r.amended)
+	if r.out.Written {
+		if err := replaceFile(file, r.document, r.amended); err != nil {
+			return err
+		}
+	}
+	resp, err := r.client.ApplySpecification(ctx, r.next.Proto())
+	if err != nil {
+		if r.out.Written {
+			if undo := replaceFile(file, r.amended, r.document); undo != nil {
+				return fmt.Errorf("%s is amended, but applying it failed: %w", file, errors.Join(err, undo))
+			}
+		}
+		return fmt.Errorf("%s is unchanged, since applying it failed: %w", file, err)
+	}
+	r.out.Version = resp.GetVersion()
+	if previous := resp.GetPreviousVersion(); !slices.Contains([]uint64{0, r.base, r.out.Version}, previous) {
+		r.warnf("somebody applied version %d meanwhile, and version %d lacks its changes", previous, r.out.Version)
+	}
+	return nil
+}
+
+// finish migrates the instances, and then marks the deviations, so that the mark covers what instances did before they moved.
+func (r *falseAlarm) finish(ctx context.Context) error {
+	progress := r.app.StartProgress(func() string { return "the shards move their instances" })
+	moved, err := falsealarm.Migrate(ctx, r.client, r.next, max(r.base, r.out.Version))
+	progress.Stop()
+	if err != nil {
+		return err
+	}
+	r.out.Moved = moved.GetMoved()
+	if n := moved.GetUnchecked(); n > 0 {
+		r.warnf("a changed rule may be unchecked for %s, whose earlier steps Spex lacks", cli.Plural(n, "instance"))
+	}
+	if n := moved.GetOverdue(); n > 0 {
+		r.warnf("a new time limit has passed already for %s", cli.Plural(n, "instance"))
+	}
+	for _, s := range moved.GetStayed() {
+		stayed := stayedJSON{Reason: s.GetReason(), State: s.GetState()}
+		why := stayed.why(r.out.Version)
+		if stayed.Reason == migration.NotSelected {
+			why = "that version has other transitions or another retention; see 'spex spec migrate'"
+		} else if !stayed.unwanted() {
+			continue
+		}
+		r.warnf("%s kept an older version, such as %s: %s", cli.Plural(s.GetInstances(), "instance"), strings.Join(s.GetExamples(), ", "), why)
+	}
+	if falsealarm.HasBusy(moved) {
+		return cli.AnswerNo("not all instances could move")
+	}
+	_, err = r.client.MarkDeviations(ctx, r.mark)
+	r.out.Fixed = err == nil
+	return err
+}
+
+func (r *falseAlarm) warnf(format string, args ...any) {
+	r.out.Warnings = append(r.out.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (r *falseAlarm) draw(w io.Writer, p cli.Painter) {
+	out := r.out
+	switch {
+	case out.Written:
+		cli.Printf(w, "%s: %s\n", out.File, p.Paint(cli.Good, "amended"))
+	case len(out.Added)+len(out.Changes) > 0:
+		cli.Printf(w, "%s: nothing is written or applied; these would be the changes\n", out.File)
+	default:
+		cli.Printf(w, "%s: unchanged; it allows this already\n", out.File)
+	}
+	for _, t := range out.Added {
+		cli.Printf(w, "  + %s\n", t.Show())
+	}
+	drawEffects(w, out.Implied, out.Changes)
+	drawWarnings(w, p, out.Warnings)
+	if out.Version != 0 {
+		cli.Printf(w, "%s version %d is applied, and %s moved to it\n", out.Name, out.Version, cli.Plural(out.Moved, "instance"))
+	}
+	if out.Fixed {
+		for _, d := range r.deviations {
+			cli.Printf(w, "%s is fixed: %s\n", d.GetId(), view.DeviationTitle(d))
+		}
+	}
+}

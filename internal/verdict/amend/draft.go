@@ -1,0 +1,157 @@
+package amend
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/spec"
+)
+
+// Draft is a document while it is amended. A change that fails leaves the draft as it was. A Draft is for one goroutine.
+type Draft struct {
+	Document []byte
+	// Spec is what Document means.
+	Spec *spec.Specification
+	// Changes describes each change of a rule, a timeout or an initial state.
+	Changes []string
+	// Warnings has side effects that the user should know of.
+	Warnings []string
+
+	file string
+	doc  *document
+}
+
+// NewDraft reads a document. The error is that of spec.Parse.
+func NewDraft(file string, data []byte) (*Draft, error) {
+	d := &Draft{file: file}
+	return d, d.read(data)
+}
+
+func (d *Draft) read(data []byte) error {
+	s, err := spec.Parse(d.file, data)
+	if err != nil {
+		return err
+	}
+	doc, err := readDocument(data)
+	if err != nil {
+		return fmt.Errorf("%s: %w", d.file, err)
+	}
+	d.Document, d.Spec, d.doc = data, s, doc
+	return nil
+}
+
+// change makes edits if the document then means the wanted specification.
+func (d *Draft) change(edits []edit, want *spec.Specification, description string) error {
+	data, err := d.doc.edited(edits)
+	if err != nil {
+		return err
+	}
+	next := *d
+	if err := next.read(data); err != nil {
+		return invalid(err)
+	}
+	if !proto.Equal(next.Spec.Proto(), want.Proto()) {
+		return errNotation
+	}
+	*d = next
+	d.Changes = append(d.Changes, description)
+	return nil
+}
+
+// invalid words the error of a changed document. Its line numbers are of a text that the user never sees.
+func invalid(err error) error {
+	if problem, ok := errors.AsType[*spec.ParseError](err); ok {
+		err = errors.New(problem.Message)
+	}
+	return fmt.Errorf("the file would not be valid: %w; change it by hand", err)
+}
+
+// ruleNodes returns the list of rules, and its element at a position.
+func (d *Draft) ruleNodes(i int) (list, rule *yaml.Node, err error) {
+	_, list = field(d.doc.root, "rules")
+	if list == nil || list.Kind != yaml.SequenceNode {
+		return nil, nil, errNotation
+	}
+	return list, list.Content[i], nil
+}
+
+// DropRule turns the rule at a position of Spec.Rules into a comment.
+func (d *Draft) DropRule(i int, comment string) error {
+	list, rule, err := d.ruleNodes(i)
+	if err != nil {
+		return err
+	}
+	edits := d.doc.commentOut(list, rule, comment)
+	if len(list.Content) == 1 && list.Style&yaml.FlowStyle == 0 { // a key without a list is not valid
+		key, _ := field(d.doc.root, "rules")
+		edits = append(edits, insert(d.doc.offset(key), "# "))
+	}
+	want := *d.Spec
+	want.Rules = slices.Delete(slices.Clone(want.Rules), i, i+1)
+	return d.change(edits, &want, fmt.Sprintf("rule %q is switched off", d.Spec.Rules[i].Name))
+}
+
+// SetWithin sets the time limit of the rule at a position of Spec.Rules.
+func (d *Draft) SetWithin(i int, limit time.Duration, comment string) error {
+	_, rule, err := d.ruleNodes(i)
+	if err != nil {
+		return err
+	}
+	old := d.Spec.Rules[i]
+	text := spec.FormatDuration(limit)
+	edits, err := d.doc.setField(rule, "within", d.doc.name(text), fmt.Sprintf("%s (the limit was %s)", comment, old.Within))
+	if err != nil {
+		return err
+	}
+	want := *d.Spec
+	want.Rules = slices.Clone(want.Rules)
+	want.Rules[i].Within = text
+	return d.change(edits, &want, fmt.Sprintf("rule %q allows %s instead of %s", old.Name, text, old.Within))
+}
+
+// Timeout returns the time limit in a state, or 0. renewed is set if a loop restarts the time, as a heartbeat does.
+func (d *Draft) Timeout(state string) (limit time.Duration, renewed bool) {
+	if own, has := d.Spec.Timeouts[state]; has {
+		return own, false
+	}
+	loops := func(t spec.Transition) bool { return t.From == state && t.To == state }
+	return d.Spec.TransitionTimeout, slices.ContainsFunc(d.Spec.Moves(), loops)
+}
+
+// SetTimeout sets the time limit in a state; 0 means none. Other states keep theirs, unless a loop restarts the time: only
+// transition_timeout can say that.
+func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) error {
+	old, renewed := d.Timeout(state)
+	text := "none"
+	if limit > 0 {
+		text = spec.FormatDuration(limit)
+	}
+	want := *d.Spec
+	subject := "transition_timeout"
+	owner := d.doc.root
+	name, value := subject, d.doc.name(text)
+	if renewed && limit > 0 {
+		want.TransitionTimeout = limit
+	} else {
+		subject = fmt.Sprintf("the timeout in %q", state)
+		want.Timeouts = map[string]time.Duration{}
+		maps.Copy(want.Timeouts, d.Spec.Timeouts)
+		want.Timeouts[state] = limit
+		if _, timeouts := field(owner, "timeouts"); timeouts != nil {
+			owner, name = timeouts, state
+		} else {
+			name, value = "timeouts", "{"+d.doc.name(state)+": "+value+"}"
+		}
+	}
+	edits, err := d.doc.setField(owner, name, value, fmt.Sprintf("%s (%s was %s)", comment, subject, spec.FormatDuration(old)))
+	if err != nil {
+		return err
+	}
+	return d.change(edits, &want, fmt.Sprintf("%s is %s instead of %s", subject, text, spec.FormatDuration(old)))
+}

@@ -1,0 +1,123 @@
+package amend
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// edit puts a text in the place of the bytes between two offsets.
+type edit struct {
+	from, to int
+	text     string
+}
+
+func insert(at int, text string) edit { return edit{at, at, text} }
+
+var errNotation = errors.New("the file has an anchor, an alias or a value of several lines there; change it by hand")
+
+// edited returns the document with edits that do not overlap.
+func (d *document) edited(edits []edit) ([]byte, error) {
+	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
+	var b strings.Builder
+	done := 0
+	for _, e := range edits {
+		b.WriteString(d.text[done:e.from] + strings.ReplaceAll(e.text, "\n", d.newline))
+		done = e.to
+	}
+	return d.encoding.NewEncoder().Bytes([]byte(b.String() + d.text[done:]))
+}
+
+// name writes a text in the notation of the document.
+func (d *document) name(text string) string { return notation{json: d.json}.name(text) }
+
+// indentation returns the spaces with which a line begins.
+func (d *document) indentation(i int) string {
+	text := d.line(i)
+	return text[:len(text)-len(strings.TrimLeft(text, " "))]
+}
+
+// commentAbove puts a comment above a line. JSON gets none.
+func (d *document) commentAbove(i int, comment string) edit {
+	if d.json || comment == "" {
+		return edit{}
+	}
+	return insert(d.starts[i], d.indentation(i)+"# "+oneLine(comment)+"\n")
+}
+
+// setField gives a field of a map a value, which is written already. A new field goes before the transitions, or else first.
+func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, error) {
+	if m.Kind != yaml.MappingNode {
+		return nil, errNotation
+	}
+	if key, old := field(m, name); key != nil {
+		end, err := d.endOfScalar(old)
+		return []edit{d.commentAbove(key.Line-1, comment), {d.offset(old), end, value}}, err
+	}
+	text := d.name(name) + ": " + value
+	if len(m.Content) == 0 {
+		return []edit{d.commentAbove(m.Line-1, comment), insert(d.offset(m)+len("{"), text)}, nil
+	}
+	transitions, _ := field(m, "transitions")
+	parts, _ := field(m, "parts")
+	next := cmp.Or(transitions, parts, m.Content[0])
+	i := next.Line - 1
+	indent := strings.Repeat(" ", next.Column-1)
+	switch {
+	case m.Style&yaml.FlowStyle != 0:
+		return []edit{d.commentAbove(i, comment), insert(d.offset(next), text+", ")}, nil
+	case d.indentation(i) != indent: // the key follows a dash
+		return []edit{d.commentAbove(i, comment), insert(d.offset(next), text+"\n"+indent)}, nil
+	}
+	for i > 0 && strings.HasPrefix(d.line(i-1), indent+"#") { // the next field keeps its comments
+		i--
+	}
+	return []edit{d.commentAbove(i, comment), insert(d.starts[i], indent+text+"\n")}, nil
+}
+
+// endOfScalar returns the offset after a text or an alias.
+func (d *document) endOfScalar(n *yaml.Node) (int, error) {
+	at := d.offset(n)
+	quoted := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
+	switch {
+	case n.Anchor != "":
+	case quoted, n.Kind == yaml.AliasNode:
+		return at + len(token.FindString(d.text[at:])), nil
+	case strings.HasPrefix(d.text[at:], n.Value):
+		return at + len(n.Value), nil
+	}
+	return 0, errNotation
+}
+
+// commentOut turns an element of a list into a comment, below another one that says why. JSON loses the element.
+func (d *document) commentOut(list, element *yaml.Node, why string) []edit {
+	if list.Style&yaml.FlowStyle == 0 {
+		b := d.blockOf(element)
+		edits := []edit{d.commentAbove(b.first, why)}
+		for i := b.first; i <= b.last; i++ {
+			if strings.TrimSpace(d.line(i)) != "" {
+				edits = append(edits, insert(d.starts[i]+min(len(b.indent), len(d.indentation(i))), "# "))
+			}
+		}
+		return edits
+	}
+	from := d.offset(element)
+	_, closing, found := d.closingOf(element)
+	if !found {
+		return nil // the comparison of the result reports it
+	}
+	to := closing + 1
+	edits := []edit{d.commentAbove(list.Line-1, why), d.commentAbove(list.Line-1, d.text[from:to])}
+	const space = " \t\r\n"
+	before := strings.TrimRight(d.text[:from], space)
+	after := strings.TrimLeft(d.text[to:], space)
+	if strings.HasPrefix(after, ",") {
+		to = len(d.text) - len(strings.TrimLeft(after[1:], space))
+	} else if d.json && strings.HasSuffix(before, ",") { // YAML allows a comma at the end
+		from = len(before) - 1
+	}
+	return append(edits, edit{from, to, ""})
+}

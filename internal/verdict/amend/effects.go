@@ -1,0 +1,77 @@
+package amend
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+func (d *Draft) warnf(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(d.Warnings, text) {
+		d.Warnings = append(d.Warnings, text)
+	}
+}
+
+// warnOfAction warns of what the action of a new transition means for other steps and for rules. named is set if actionFor chose it.
+func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named bool) {
+	for _, r := range old.Rules {
+		if named && remembers(r, t.Action) {
+			d.warnf("rule %q does not count the stored steps as %q, so it may still report the instances that took them", r.Name, t.Action)
+		}
+	}
+	for _, other := range old.Transitions {
+		if other.From == t.From && other.Action == t.Action {
+			d.warnf("%q now has several targets from %q, so Spex refuses such a step unless it names its state", t.Action, t.From)
+		}
+		entersTarget := other.To == t.To && other.From != t.To
+		if !named || !entersTarget {
+			continue
+		}
+		for _, r := range old.Rules {
+			actions := slices.Concat(r.Actions, r.Expect)
+			if slices.Contains(actions, other.Action) && !slices.Contains(actions, t.Action) {
+				d.warnf("rule %q is about %q, and not about the action %q, which also leads to %q", r.Name, other.Action, t.Action, t.To)
+			}
+		}
+	}
+}
+
+// remembers reports whether a rule expects an action, or seems to read its totals.
+func remembers(r spec.Rule, action string) bool {
+	text := r.Require + " " + r.When
+	return slices.Contains(r.Expect, action) || strings.Contains(text, "."+action) || strings.Contains(text, fmt.Sprintf("[%q]", action))
+}
+
+// reviewEndings looks at the states that have become terminal, or are so no longer. Once a closed ticket may be reopened,
+// transition_timeout would accuse all tickets that stay closed. So such a state gets the timeout none.
+func (d *Draft) reviewEndings(old *spec.Specification) error {
+	was, is := setOf(old.Terminal()), setOf(d.Spec.Terminal())
+	prunes := old.PruneTimeout > 0 && old.Prunable.Kind == spec.PrunableTerminal
+	for _, state := range d.Spec.States() {
+		if was[state] == is[state] {
+			continue
+		}
+		_, hasOwn := old.Timeouts[state]
+		timed := old.TransitionTimeout > 0 && !old.TimeoutInTerminalStates && !hasOwn
+		if is[state] {
+			if timed {
+				d.warnf("nothing leaves the new state %q, so instances do not time out there", state)
+			}
+			if prunes {
+				d.warnf("nothing leaves the new state %q, so instances are pruned there", state)
+			}
+			continue
+		}
+		if prunes {
+			d.warnf("%q is no longer terminal, so instances are not pruned there: list the states in prunable_states", state)
+		}
+		if timed {
+			if err := d.SetTimeout(state, 0, "Instances may still end in this state"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,236 @@
+package amend
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/spec"
+)
+
+// Allows reports whether a specification allows a step as a deviation names it, which may be without an action of the program.
+func Allows(table *lookup.Table, step spec.Transition) bool {
+	switch step.Action {
+	case spec.Unknown:
+		return table.ActionBetween(step.From, step.To) != ""
+	case spec.Resync:
+		return table.HasState(step.To)
+	}
+	_, reason := table.Find(model.Transition(step))
+	return reason == ""
+}
+
+// Allowed is the result of Draft.Allow.
+type Allowed struct {
+	// Written has the transition that stands for each step that the document got. Omitted says why it did not get the others.
+	Written map[spec.Transition]spec.Transition
+	Omitted map[spec.Transition]string
+	// Implied has what the document now allows besides the steps.
+	Implied []spec.Transition
+}
+
+// Allow is Add for steps as deviations name them. A step without an action gets one that is named after its target. A beginning
+// becomes a further first state. A step with spec.Resync adds only its target, as a state in which instances may be found.
+func (d *Draft) Allow(steps []Addition, widen bool) (Allowed, error) {
+	out := Allowed{Written: map[spec.Transition]spec.Transition{}, Omitted: map[spec.Transition]string{}}
+	next := *d
+	var additions []Addition
+	for _, step := range steps {
+		written := step.Transition
+		var err error
+		switch step.Action {
+		case spec.Missed:
+			err = errors.New("it stands for steps that Spex did not get, which no specification can allow")
+		case spec.Initialisation:
+			err = next.inEachSystem(step, (*Draft).addBeginning)
+		case spec.Resync:
+			err = next.inEachSystem(step, (*Draft).addState)
+			written = spec.Transition{From: step.To, Action: step.To, To: step.To}
+		case spec.Unknown:
+			written.Action = actionFor(d.Spec, written)
+			fallthrough
+		default:
+			additions = append(additions, Addition{written, step.Comment})
+		}
+		if err != nil {
+			out.Omitted[step.Transition] = err.Error()
+		} else {
+			out.Written[step.Transition] = written
+		}
+	}
+	res, err := Add(d.file, next.Document, additions, widen)
+	if err != nil {
+		return out, err
+	}
+	if err := next.read(res.Document); err != nil {
+		return out, err
+	}
+	out.Implied = res.Implied
+	for _, step := range steps {
+		written, has := out.Written[step.Transition]
+		if why := res.Omitted[written]; why != "" {
+			out.Omitted[step.Transition] = why
+			delete(out.Written, step.Transition)
+		} else if has {
+			next.warnOfAction(d.Spec, written, step.Action == spec.Unknown)
+		}
+	}
+	if err := next.reviewEndings(d.Spec); err != nil {
+		return out, err
+	}
+	*d = next
+	return out, nil
+}
+
+// systemsOf returns the parts of a specification, or else the whole as its only part.
+func systemsOf(s *spec.Specification) []*spec.Specification {
+	if len(s.Parts) == 0 {
+		return []*spec.Specification{s}
+	}
+	var systems []*spec.Specification
+	for _, p := range s.Parts {
+		systems = append(systems, &spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays})
+	}
+	return systems
+}
+
+// split returns the state of each of systemsOf.
+func split(s *spec.Specification, state string) ([]string, error) {
+	if len(s.Parts) == 0 {
+		return []string{state}, nil
+	}
+	states := strings.Split(state, ", ")
+	if len(states) != len(s.Parts) {
+		return nil, fmt.Errorf("its states do not name one state for each of the %s", wording.Count(len(s.Parts), "part"))
+	}
+	return states, nil
+}
+
+// actionFor names a change of state after its target, or after the targets of the parts that move. It avoids an action that means
+// something else: one that leads elsewhere, belongs to a part that does not move, or keeps states.
+func actionFor(s *spec.Specification, t spec.Transition) string {
+	from, errFrom := split(s, t.From)
+	to, errTo := split(s, t.To)
+	if errFrom != nil || errTo != nil {
+		return t.To // Add reports it
+	}
+	var targets []string
+	taken := map[string]bool{}
+	for i, system := range systemsOf(s) {
+		moves := from[i] != to[i]
+		if moves {
+			targets = append(targets, to[i])
+		}
+		for _, other := range system.Transitions {
+			if !moves || other.To != to[i] {
+				taken[other.Action] = true
+			}
+		}
+		for _, stay := range system.Stays {
+			for _, action := range stay.Actions {
+				taken[action] = true
+			}
+		}
+	}
+	name := strings.Join(targets, "+")
+	for taken[name] {
+		name = "to_" + name
+	}
+	return name
+}
+
+// place is a state of one of systemsOf.
+type place struct {
+	system *spec.Specification
+	// part is that of a line.
+	part  int
+	state string
+}
+
+// inEachSystem calls add with the target of a step in each system. It keeps the result if that allows the step, and all that was allowed.
+func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at place, comment string) error) error {
+	states, err := split(d.Spec, step.To)
+	if err != nil {
+		return err
+	}
+	next := *d
+	for i, system := range systemsOf(d.Spec) {
+		at := place{system, i, states[i]}
+		if len(d.Spec.Parts) == 0 {
+			at.part = whole
+		}
+		if err := add(&next, at, step.Comment); err != nil {
+			return err
+		}
+	}
+	has := setOf(next.Spec.Transitions)
+	loses := slices.ContainsFunc(d.Spec.Transitions, func(t spec.Transition) bool { return !has[t] })
+	if loses || !Allows(lookup.New(next.Spec.Proto()), step.Transition) {
+		return errNotation
+	}
+	*d = next
+	return nil
+}
+
+// write adds lines, and makes further edits.
+func (d *Draft) write(lines []line, edits ...edit) error {
+	data, err := d.doc.with(lines, edits...)
+	if err != nil {
+		return err
+	}
+	if err := d.read(data); err != nil {
+		return invalid(err)
+	}
+	return nil
+}
+
+// addState adds a state without a way to it. A specification knows a state only by its transitions, so the state gets a loop.
+func (d *Draft) addState(at place, comment string) error {
+	if slices.Contains(at.system.States(), at.state) {
+		return nil
+	}
+	return d.write([]line{{at.part, spec.Transition{From: at.state, Action: at.state, To: at.state}, false, comment}})
+}
+
+// addBeginning lets instances begin in a further state, by an internal step from a state before all others. An internal step from the
+// old initial state would also allow every instance there to skip ahead.
+func (d *Draft) addBeginning(at place, comment string) error {
+	if Allows(lookup.New(at.system.Proto()), spec.Transition{Action: spec.Initialisation, To: at.state}) {
+		return nil
+	}
+	initial := at.system.InitialState
+	internal := func(from, to string) line {
+		return line{at.part, spec.Transition{From: from, Action: spec.Internal, To: to}, false, comment}
+	}
+	if onlyBegins(at.system) {
+		return d.write([]line{internal(initial, at.state)})
+	}
+	start := "start"
+	for start == at.state || slices.Contains(at.system.States(), start) {
+		start += "_"
+	}
+	edits, err := d.doc.setField(d.doc.system(at.part), "initial_state", d.doc.name(start), "")
+	if err != nil {
+		return err
+	}
+	d.Changes = append(d.Changes, fmt.Sprintf("the new initial state %q stands for %q or %q", start, initial, at.state))
+	d.warnf("an instance that begins without naming its state is now in %q, and may go on as from %q too", start, at.state)
+	return d.write([]line{internal(start, initial), internal(start, at.state)}, edits...)
+}
+
+// onlyBegins reports whether the initial state only chooses among beginnings: internal steps leave it, and no other move touches it.
+func onlyBegins(s *spec.Specification) bool {
+	chooses := false
+	for _, t := range s.Moves() {
+		leaves := t.From == s.InitialState
+		if t.To == s.InitialState || leaves && t.Action != spec.Internal {
+			return false
+		}
+		chooses = chooses || leaves
+	}
+	return chooses
+}
