@@ -42,8 +42,8 @@ func TestSimpleProductHasOneWordForWrong(t *testing.T) {
 	for _, id := range deviationIDs.FindAllString(read("deviations", cli.ExitOK), -1) {
 		details += read("deviations "+id, cli.ExitOK)
 	}
-	if strings.Count(details, "if the step is right: add it to the specification") != 1 {
-		t.Errorf("want advice for the forbidden step, and none for the rule:\n%s", details)
+	if strings.Count(details, "if the step is right: spex spec amend") != 1 || strings.Count(details, "if the rule is wrong") != 1 {
+		t.Errorf("want advice for the forbidden step, and for the rule:\n%s", details)
 	}
 
 	const accept = "model accept sale 'paid --[pay]-> paid' --owner ann --reason fine"

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -28,6 +29,7 @@ type deviationsFlags struct {
 	limit               int
 	unreviewed, summary bool
 	gates               view.Gates
+	global              string
 }
 
 // NewDeviationsCommand returns the command spex deviations.
@@ -58,6 +60,7 @@ specification accepts it. It also fails if nothing was checked, or if a source i
   spex deviations 3f2a91c07e`,
 		Args: cli.RangeArgs(0, "DEVIATION"),
 		RunE: func(cmd *cobra.Command, ids []string) error {
+			f.global = falsealarm.GlobalFlags(cmd)
 			req, err := f.request(ids, a)
 			if err != nil {
 				return err
@@ -162,7 +165,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
 		if one && len(list) > 0 {
 			drawDeviation(w, p, resp.GetList()[0], resp)
-			adviseOnStep(ctx, w, c, resp.GetList()[0])
+			advise(ctx, w, c, resp.GetList()[0], f.global)
 		} else {
 			view.DrawDeviations(w, p, resp, f.spec == "")
 		}

@@ -9,10 +9,9 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/triage"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -72,23 +71,11 @@ func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, spec
 	}
 }
 
-// adviseOnStep says how to allow a deviating step. Who has no learned model changes the specification.
-func adviseOnStep(ctx context.Context, w io.Writer, c *client.Client, d *spexv1.DeviationInfo) {
-	t := d.GetTransition()
-	if d.GetKind() != triage.Step || t == nil || d.GetState() == triage.Fixed {
-		return
+// advise writes the command that ends a false alarm, with the global flags of this command.
+func advise(ctx context.Context, w io.Writer, c *client.Client, d *spexv1.DeviationInfo, globalFlags string) {
+	if d.GetState() != triage.Fixed {
+		cli.Printf(w, "%s%s\n", falsealarm.Advise(ctx, c, d).String(), globalFlags)
 	}
-	force := ""
-	if d.GetConformance() == conformance.Forbidden {
-		// Accepting works for every specification, so it is also the advice if this one cannot be read.
-		if s, _, err := c.GetSpecification(ctx, d.GetSpec(), 0); err == nil && s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
-			cli.Println(w, "if the step is right: add it to the specification, and run 'spex spec apply'")
-			return
-		}
-		force = " --force"
-	}
-	cli.Printf(w, "if the step is right: spex model accept %s %s%s --owner OWNER --reason REASON\n",
-		view.ShellWord(d.GetSpec()), view.ShellWord(view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())), force)
 }
 
 // sparkline draws counts as bars. Only 0 has none.
