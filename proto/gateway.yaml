@@ -91,6 +91,10 @@ http:
       body: "*"
     - selector: spex.v1.SourceService.ListMemos
       get: /v1/namespaces/{namespace}/memos
+    - selector: spex.v1.DiagnosisService.Diagnose
+      get: /v1/namespaces/{namespace}/deviations/{id}/diagnosis
+    - selector: spex.v1.DiagnosisService.ListAffected
+      get: /v1/namespaces/{namespace}/deviations/{id}/instances
     - selector: spex.v1.TriageService.MarkDeviations
       post: /v1/namespaces/{namespace}/deviations:mark
       body: "*"

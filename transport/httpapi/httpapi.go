@@ -171,6 +171,7 @@ func (a *API) register() error {
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
 		gateway.RegisterSourceServiceHandlerClient(ctx, a.mux, spexv1.NewSourceServiceClient(conn)),
 		gateway.RegisterTriageServiceHandlerClient(ctx, a.mux, spexv1.NewTriageServiceClient(conn)),
+		gateway.RegisterDiagnosisServiceHandlerClient(ctx, a.mux, spexv1.NewDiagnosisServiceClient(conn)),
 		gateway.RegisterNamespaceServiceHandlerClient(ctx, a.mux, spexv1.NewNamespaceServiceClient(conn)),
 		gateway.RegisterCountServiceHandlerClient(ctx, a.mux, spexv1.NewCountServiceClient(conn)),
 		gateway.RegisterErasureServiceHandlerClient(ctx, a.mux, spexv1.NewErasureServiceClient(conn)),

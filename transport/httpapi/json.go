@@ -24,6 +24,7 @@ import (
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 var (
@@ -200,12 +201,17 @@ func metadataKey(header string) (string, bool) {
 	return key, slices.Contains(passedOn, key) && key != "baggage" // see callerOf
 }
 
-// callerOf describes the caller to the gRPC server of this process, and passes its baggage on. gRPC takes only printable ASCII,
+// callerOf describes the caller to the gRPC server of this process, and passes its baggage and its names on. gRPC takes only printable ASCII,
 // and the gateway would drop the whole header for a tab, or for the member of another program.
 func callerOf(_ context.Context, r *http.Request) metadata.MD {
 	md := metadata.Pairs(callctx.AddressHeader, r.RemoteAddr, callctx.CertificateHeader, url.PathEscape(guard.CertificateName(r.TLS)))
 	for _, line := range r.Header.Values("Baggage") {
 		md.Append("baggage", notPrintable.ReplaceAllStringFunc(strings.ReplaceAll(line, "\t", " "), url.PathEscape))
+	}
+	for _, name := range []string{protocol.ServiceHeader, protocol.ReleaseHeader, protocol.ReplicaHeader} {
+		if value := r.Header.Get(name); value != "" {
+			md.Set(name, notPrintable.ReplaceAllStringFunc(value, url.PathEscape))
+		}
 	}
 	return md
 }

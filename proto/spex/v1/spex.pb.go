@@ -689,7 +689,10 @@ type InitInstanceRequest struct {
 	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. It needs feature level 7.
 	EventClock bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// See TransitionRequest.
-	DoubtMillis   uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
+	DoubtMillis uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
+	// See TransitionRequest.
+	Sender        *v1.Sender `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
+	TraceId       string     `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -799,6 +802,20 @@ func (x *InitInstanceRequest) GetDoubtMillis() uint32 {
 		return x.DoubtMillis
 	}
 	return 0
+}
+
+func (x *InitInstanceRequest) GetSender() *v1.Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *InitInstanceRequest) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
 }
 
 type MockInstanceRequest struct {
@@ -980,7 +997,14 @@ type TransitionRequest struct {
 	// The step stands for a row, and counts once.
 	Once *v1.Once `protobuf:"bytes,621,opt,name=once,proto3" json:"once,omitempty"`
 	// Up to 100 identifiers of related instances, which the instance adds to its own. Like past, they may come without a step.
-	Links         []string `protobuf:"bytes,622,rep,name=links,proto3" json:"links,omitempty"`
+	Links []string `protobuf:"bytes,622,rep,name=links,proto3" json:"links,omitempty"`
+	// The program that took the step. If it is unset, the headers Spex-Service, Spex-Release and Spex-Replica count. A retry may differ in
+	// this field and the next two. Below feature level 10 they are not kept, and a server of an earlier release refuses them.
+	Sender *v1.Sender `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
+	// The trace of the step, such as the 32 hexadecimal digits of W3C Trace Context. Spex keeps the first 128 bytes. If it is empty in a
+	// request with a single step, the header traceparent counts.
+	TraceId       string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	Transaction   *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1218,6 +1242,27 @@ func (x *TransitionRequest) GetLinks() []string {
 	return nil
 }
 
+func (x *TransitionRequest) GetSender() *v1.Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
+func (x *TransitionRequest) GetTransaction() *v1.Transaction {
+	if x != nil {
+		return x.Transaction
+	}
+	return nil
+}
+
 // HeldStep is a stored step that waits for the steps that it follows from.
 type HeldStep struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1232,6 +1277,8 @@ type HeldStep struct {
 	// When Spex applies the step without them.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
 	Data          map[string]string      `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Sender        *v1.Sender             `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
+	TraceId       string                 `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1320,6 +1367,20 @@ func (x *HeldStep) GetData() map[string]string {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *HeldStep) GetSender() *v1.Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *HeldStep) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
 }
 
 // LostStep is a held step that could not be applied. It has no place in the history.
@@ -2901,7 +2962,13 @@ type Step struct {
 	// Unset unless the step was judged again, with another result.
 	Revision *v1.Revision `protobuf:"bytes,702,opt,name=revision,proto3" json:"revision,omitempty"`
 	// A program and a source have both told of this step.
-	ToldTwice     bool `protobuf:"varint,703,opt,name=told_twice,json=toldTwice,proto3" json:"told_twice,omitempty"`
+	ToldTwice bool `protobuf:"varint,703,opt,name=told_twice,json=toldTwice,proto3" json:"told_twice,omitempty"`
+	// Where the step came from; see TransitionRequest.
+	Sender      *v1.Sender      `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
+	TraceId     string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	Transaction *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
+	// The link to the trace, in a history, if the cluster has the setting trace_url.
+	TraceUrl      string `protobuf:"bytes,1003,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3081,6 +3148,34 @@ func (x *Step) GetToldTwice() bool {
 		return x.ToldTwice
 	}
 	return false
+}
+
+func (x *Step) GetSender() *v1.Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *Step) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
+func (x *Step) GetTransaction() *v1.Transaction {
+	if x != nil {
+		return x.Transaction
+	}
+	return nil
+}
+
+func (x *Step) GetTraceUrl() string {
+	if x != nil {
+		return x.TraceUrl
+	}
+	return ""
 }
 
 type GetInstanceResponse struct {
@@ -6166,7 +6261,7 @@ func (x *Periods) GetCount() uint32 {
 // Triage is the newest decision about a deviation.
 type Triage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "open", "known" or "fixed".
+	// "open", "known" or "fixed". It is empty, and time is unset, if the deviation only has an owner.
 	State     string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Owner     string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Note      string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
@@ -6175,7 +6270,16 @@ type Triage struct {
 	// When a known deviation is open again.
 	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
 	// Set if nobody decided, but the specification no longer forbids it since this version.
-	ByVersion     uint64 `protobuf:"varint,7,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	ByVersion uint64 `protobuf:"varint,7,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	// For "fixed": the release that has the fix, or empty.
+	Release string `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`
+	// No step of that release has arrived yet.
+	ReleaseUnseen bool `protobuf:"varint,9,opt,name=release_unseen,json=releaseUnseen,proto3" json:"release_unseen,omitempty"`
+	// The release that has brought the deviation back. It is empty if a step without a release did.
+	BackInRelease string `protobuf:"bytes,10,opt,name=back_in_release,json=backInRelease,proto3" json:"back_in_release,omitempty"`
+	// Who assigned the owner, and when. Both are unset if the owner came with the decision.
+	AssignedBy    string                 `protobuf:"bytes,11,opt,name=assigned_by,json=assignedBy,proto3" json:"assigned_by,omitempty"`
+	AssignedTime  *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=assigned_time,json=assignedTime,proto3" json:"assigned_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6257,6 +6361,41 @@ func (x *Triage) GetByVersion() uint64 {
 		return x.ByVersion
 	}
 	return 0
+}
+
+func (x *Triage) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *Triage) GetReleaseUnseen() bool {
+	if x != nil {
+		return x.ReleaseUnseen
+	}
+	return false
+}
+
+func (x *Triage) GetBackInRelease() string {
+	if x != nil {
+		return x.BackInRelease
+	}
+	return ""
+}
+
+func (x *Triage) GetAssignedBy() string {
+	if x != nil {
+		return x.AssignedBy
+	}
+	return ""
+}
+
+func (x *Triage) GetAssignedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AssignedTime
+	}
+	return nil
 }
 
 // Checked says how much of a specification was checked.
@@ -6935,7 +7074,7 @@ type DeviationInfo struct {
 	// How often the cluster received it in each of ListDeviationsResponse.periods; empty if never.
 	Course []int64 `protobuf:"varint,906,rep,packed,name=course,proto3" json:"course,omitempty"`
 	// An expression that selects its instances among those of the specification. For a step it
-	// selects more; occurrences has the exact ones.
+	// selects more; DiagnosisService.ListAffected has the exact ones.
 	Where         string        `protobuf:"bytes,907,opt,name=where,proto3" json:"where,omitempty"`
 	Rule          string        `protobuf:"bytes,908,opt,name=rule,proto3" json:"rule,omitempty"`
 	InstanceState string        `protobuf:"bytes,909,opt,name=instance_state,json=instanceState,proto3" json:"instance_state,omitempty"`
@@ -10069,7 +10208,9 @@ type ClusterSettings struct {
 	// included. It keeps an older version as long as an instance or a tombstone refers to it.
 	SpecVersions uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
 	// Whether the cluster splits shards by itself when it has too few for its nodes.
-	AutoSplit     bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
+	AutoSplit bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
+	// The address of a trace, with {trace_id} in place of its id. Empty for no links. It needs feature level 10.
+	TraceUrl      string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10137,6 +10278,13 @@ func (x *ClusterSettings) GetAutoSplit() bool {
 		return x.AutoSplit
 	}
 	return false
+}
+
+func (x *ClusterSettings) GetTraceUrl() string {
+	if x != nil {
+		return x.TraceUrl
+	}
+	return ""
 }
 
 type GetSettingsRequest struct {
@@ -10237,6 +10385,7 @@ type ChangeSettingsRequest struct {
 	Tombstones      *uint64                `protobuf:"varint,112,opt,name=tombstones,proto3,oneof" json:"tombstones,omitempty"`
 	SpecVersions    *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
 	AutoSplit       *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
+	TraceUrl        *string                `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3,oneof" json:"trace_url,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -10304,6 +10453,13 @@ func (x *ChangeSettingsRequest) GetAutoSplit() bool {
 		return *x.AutoSplit
 	}
 	return false
+}
+
+func (x *ChangeSettingsRequest) GetTraceUrl() string {
+	if x != nil && x.TraceUrl != nil {
+		return *x.TraceUrl
+	}
+	return ""
 }
 
 type ChangeSettingsResponse struct {
@@ -11281,7 +11437,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1b\n" +
 	"\tage_nanos\x18\x03 \x01(\x03R\bageNanos\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xe0\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xac\x04\n" +
 	"\x13InitInstanceRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -11296,7 +11452,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\t \x01(\x04R\x0fminCatalogIndex\x12 \n" +
 	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
 	"eventClock\x12\"\n" +
-	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x1a7\n" +
+	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x12.\n" +
+	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
+	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x02\n" +
@@ -11312,7 +11470,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\n" +
+	"\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -11347,13 +11506,16 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\areading\x18\xe5\x04 \x01(\v2\x16.spex.types.v1.ReadingR\areading\x12(\n" +
 	"\x04past\x18\xec\x04 \x01(\v2\x13.spex.types.v1.PastR\x04past\x12(\n" +
 	"\x04once\x18\xed\x04 \x01(\v2\x13.spex.types.v1.OnceR\x04once\x12\x15\n" +
-	"\x05links\x18\xee\x04 \x03(\tR\x05links\x1a7\n" +
+	"\x05links\x18\xee\x04 \x03(\tR\x05links\x12.\n" +
+	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
+	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
+	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x03\n" +
 	"\bHeldStep\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
@@ -11364,7 +11526,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x120\n" +
 	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x120\n" +
-	"\x04data\x18\xf4\x03 \x03(\v2\x1b.spex.v1.HeldStep.DataEntryR\x04data\x1a7\n" +
+	"\x04data\x18\xf4\x03 \x03(\v2\x1b.spex.v1.HeldStep.DataEntryR\x04data\x12.\n" +
+	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
+	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x02\n" +
@@ -11511,7 +11675,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xf6\x06\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\x9f\b\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -11536,7 +11700,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04late\x18\xbd\x05 \x01(\bR\x04late\x124\n" +
 	"\brevision\x18\xbe\x05 \x01(\v2\x17.spex.types.v1.RevisionR\brevision\x12\x1e\n" +
 	"\n" +
-	"told_twice\x18\xbf\x05 \x01(\bR\ttoldTwice\x1a7\n" +
+	"told_twice\x18\xbf\x05 \x01(\bR\ttoldTwice\x12.\n" +
+	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
+	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
+	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x12\x1c\n" +
+	"\ttrace_url\x18\xeb\a \x01(\tR\btraceUrl\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
@@ -11813,7 +11981,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\aPeriods\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x121\n" +
 	"\x06length\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06length\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count\"\xe7\x01\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\"\xb2\x03\n" +
 	"\x06Triage\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
@@ -11822,7 +11990,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
 	"\n" +
-	"by_version\x18\a \x01(\x04R\tbyVersion\"\x93\x04\n" +
+	"by_version\x18\a \x01(\x04R\tbyVersion\x12\x18\n" +
+	"\arelease\x18\b \x01(\tR\arelease\x12%\n" +
+	"\x0erelease_unseen\x18\t \x01(\bR\rreleaseUnseen\x12&\n" +
+	"\x0fback_in_release\x18\n" +
+	" \x01(\tR\rbackInRelease\x12\x1f\n" +
+	"\vassigned_by\x18\v \x01(\tR\n" +
+	"assignedBy\x12?\n" +
+	"\rassigned_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fassignedTime\"\x93\x04\n" +
 	"\aChecked\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -12199,7 +12374,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vrestored_to\x18\a \x01(\x03R\n" +
 	"restoredTo\x12\x1c\n" +
 	"\trecovered\x18\b \x01(\x03R\trecovered\x12.\n" +
-	"\x04time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe3\x01\n" +
+	"\x04time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x81\x02\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +
@@ -12208,11 +12383,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"tombstones\x12#\n" +
 	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
 	"\n" +
-	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\"\x14\n" +
+	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\x12\x1c\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\"\x14\n" +
 	"\x12GetSettingsRequest\"\x81\x01\n" +
 	"\x13GetSettingsResponse\x124\n" +
 	"\bsettings\x18\x01 \x01(\v2\x18.spex.v1.ClusterSettingsR\bsettings\x124\n" +
-	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\xc2\x02\n" +
+	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\xf3\x02\n" +
 	"\x15ChangeSettingsRequest\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12#\n" +
@@ -12221,11 +12397,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"tombstones\x88\x01\x01\x12(\n" +
 	"\rspec_versions\x18q \x01(\x04H\x02R\fspecVersions\x88\x01\x01\x12#\n" +
 	"\n" +
-	"auto_split\x18\x8a\x05 \x01(\bH\x03R\tautoSplit\x88\x01\x01B\x13\n" +
+	"auto_split\x18\x8a\x05 \x01(\bH\x03R\tautoSplit\x88\x01\x01\x12!\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tH\x04R\btraceUrl\x88\x01\x01B\x13\n" +
 	"\x11_report_retentionB\r\n" +
 	"\v_tombstonesB\x10\n" +
 	"\x0e_spec_versionsB\r\n" +
-	"\v_auto_split\"\x8d\x01\n" +
+	"\v_auto_splitB\f\n" +
+	"\n" +
+	"_trace_url\"\x8d\x01\n" +
 	"\x16ChangeSettingsResponse\x124\n" +
 	"\bsettings\x18\x01 \x01(\v2\x18.spex.v1.ClusterSettingsR\bsettings\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12#\n" +
@@ -12534,345 +12713,354 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	nil,                                  // 133: spex.v1.Account.UncheckedReasonsEntry
 	nil,                                  // 134: spex.v1.Account.CameAgainEntry
 	(*timestamppb.Timestamp)(nil),        // 135: google.protobuf.Timestamp
-	(*v1.Position)(nil),                  // 136: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 137: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 138: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 139: spex.types.v1.Once
-	(v1.LossReason)(0),                   // 140: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 141: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 142: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 143: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 144: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 145: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 146: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 147: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 148: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 149: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 150: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 151: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 152: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 153: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 154: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 155: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 156: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 157: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 158: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 159: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 160: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 161: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 162: spex.types.v1.Notifications
+	(*v1.Sender)(nil),                    // 136: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 137: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 138: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 139: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 140: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 141: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 142: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 143: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 144: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 145: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 146: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 147: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 148: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 149: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 150: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 151: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 152: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 153: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 154: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 155: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 156: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 157: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 158: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 159: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 160: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 161: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 162: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 163: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 164: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	123, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
 	135, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	124, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	135, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	125, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	135, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	136, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	126, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	137, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	138, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	139, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	135, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	135, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	135, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	127, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	135, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	135, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	135, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	140, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	141, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	142, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	143, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	29,  // 23: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 24: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	144, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	145, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	146, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	147, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	148, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
-	13,  // 30: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 31: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	149, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 33: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 34: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 35: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 36: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 37: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	36,  // 38: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 39: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 40: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 41: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	149, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 43: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	37,  // 44: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 45: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 46: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	129, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	135, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	135, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	135, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	143, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	135, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	135, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	28,  // 54: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	136, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	135, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	135, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	135, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	135, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	141, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	142, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	143, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	144, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	130, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	145, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	147, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	150, // 67: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	27,  // 68: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 69: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 70: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 71: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 72: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 73: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 74: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 75: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 76: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 77: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 78: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 79: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	149, // 80: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 81: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 82: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 83: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	135, // 84: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	34,  // 85: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	151, // 86: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	152, // 87: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	153, // 88: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	153, // 89: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	153, // 90: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	153, // 91: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 92: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	135, // 93: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 94: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	152, // 95: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	45,  // 96: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	151, // 97: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 98: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 99: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 100: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	153, // 101: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 102: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 103: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 104: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	135, // 105: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	135, // 106: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 107: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 108: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	135, // 109: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	153, // 110: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	153, // 111: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 112: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 113: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 114: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 115: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	153, // 116: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 117: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 118: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	153, // 119: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 120: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 121: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	153, // 122: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 123: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	135, // 124: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	135, // 125: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	67,  // 126: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	65,  // 127: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	135, // 128: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	135, // 129: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	135, // 130: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	135, // 131: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	154, // 132: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	135, // 133: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	135, // 134: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	135, // 135: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	131, // 136: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	135, // 137: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	66,  // 138: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	135, // 139: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	68,  // 140: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	66,  // 141: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	135, // 142: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	132, // 143: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	133, // 144: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	134, // 145: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	153, // 146: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	141, // 147: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	135, // 148: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	135, // 149: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	155, // 150: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	74,  // 151: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	143, // 152: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	66,  // 153: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 154: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	135, // 155: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	135, // 156: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	156, // 157: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	135, // 158: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	68,  // 159: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	140, // 160: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	135, // 161: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	135, // 162: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	135, // 163: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	153, // 164: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	135, // 165: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 166: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	76,  // 167: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	76,  // 168: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	153, // 169: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 170: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	153, // 171: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	157, // 172: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	135, // 173: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	135, // 174: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	135, // 175: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	153, // 176: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 177: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	81,  // 178: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	83,  // 179: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	84,  // 180: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	153, // 181: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	135, // 182: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	135, // 183: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 184: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	153, // 185: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 186: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	88,  // 187: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	86,  // 188: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	87,  // 189: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	73,  // 190: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 191: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	93,  // 192: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	91,  // 193: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	73,  // 194: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	72,  // 195: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	69,  // 196: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	70,  // 197: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	67,  // 198: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	70,  // 199: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	71,  // 200: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	158, // 201: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	159, // 202: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	92,  // 203: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	135, // 204: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	145, // 205: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	135, // 206: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	154, // 207: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	160, // 208: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	161, // 209: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 210: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	162, // 211: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	96,  // 212: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	95,  // 213: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	97,  // 214: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	97,  // 215: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	135, // 216: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	99,  // 217: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	100, // 218: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	135, // 219: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	154, // 220: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	103, // 221: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	103, // 222: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	154, // 223: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	103, // 224: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 225: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	154, // 226: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	108, // 227: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	108, // 228: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	108, // 229: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	109, // 230: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	100, // 231: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 232: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	154, // 233: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	122, // 234: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 235: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 236: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 237: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 238: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 239: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 240: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 241: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 242: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 243: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 244: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 245: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 246: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 247: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 248: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 249: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 250: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 251: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 252: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 253: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 254: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 255: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	75,  // 256: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	78,  // 257: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	80,  // 258: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	85,  // 259: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	94,  // 260: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	101, // 261: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	104, // 262: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	106, // 263: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	110, // 264: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	112, // 265: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	114, // 266: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	116, // 267: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	118, // 268: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	120, // 269: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 270: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 271: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 272: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 273: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 274: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 275: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 276: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 277: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 278: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 279: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 280: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 281: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 282: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 283: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 284: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 285: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 286: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 287: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 288: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 289: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	90,  // 290: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	77,  // 291: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	79,  // 292: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	82,  // 293: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	89,  // 294: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	98,  // 295: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	102, // 296: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	105, // 297: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	107, // 298: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	111, // 299: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	113, // 300: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	115, // 301: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	117, // 302: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	119, // 303: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	121, // 304: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	270, // [270:305] is the sub-list for method output_type
-	235, // [235:270] is the sub-list for method input_type
-	235, // [235:235] is the sub-list for extension type_name
-	235, // [235:235] is the sub-list for extension extendee
-	0,   // [0:235] is the sub-list for field type_name
+	136, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	124, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	135, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	125, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	135, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	137, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	126, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	138, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	139, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	140, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	136, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	141, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	135, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	135, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	135, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	127, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	136, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	135, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	135, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	135, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	142, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	143, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	144, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	145, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	128, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	29,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	146, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	147, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	148, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	149, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	150, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 35: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	151, // 36: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 37: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 38: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 39: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 40: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 41: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	36,  // 42: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 43: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 44: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 45: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	151, // 46: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 47: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	37,  // 48: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 49: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 50: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	129, // 51: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	135, // 52: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	135, // 53: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	135, // 54: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	145, // 55: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	135, // 56: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	135, // 57: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	28,  // 58: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	137, // 59: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	135, // 60: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	135, // 61: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	135, // 62: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	135, // 63: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	143, // 64: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	144, // 65: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	145, // 66: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	146, // 67: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	130, // 68: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	147, // 69: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	149, // 70: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	152, // 71: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	136, // 72: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	141, // 73: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	27,  // 74: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 75: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 76: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 77: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 78: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 79: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 80: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 81: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 82: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 83: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 84: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 85: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	151, // 86: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 87: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 88: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 89: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	135, // 90: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	34,  // 91: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	153, // 92: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	154, // 93: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	155, // 94: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	155, // 95: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	155, // 96: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	155, // 97: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 98: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	135, // 99: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 100: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	154, // 101: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 102: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	153, // 103: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 104: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 105: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 106: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	155, // 107: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 108: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 109: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 110: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	135, // 111: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	135, // 112: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 113: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 114: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	135, // 115: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	155, // 116: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	155, // 117: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 118: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 119: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 120: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 121: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	155, // 122: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 123: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 124: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	155, // 125: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 126: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 127: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	155, // 128: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 129: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	135, // 130: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	135, // 131: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	67,  // 132: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	65,  // 133: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	135, // 134: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	135, // 135: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	135, // 136: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	135, // 137: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	156, // 138: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	135, // 139: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	135, // 140: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	135, // 141: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	135, // 142: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	131, // 143: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	135, // 144: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	66,  // 145: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	135, // 146: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	68,  // 147: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	66,  // 148: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	135, // 149: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	132, // 150: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	133, // 151: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	134, // 152: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	155, // 153: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	143, // 154: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	135, // 155: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	135, // 156: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	157, // 157: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	74,  // 158: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	145, // 159: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	66,  // 160: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 161: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	135, // 162: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	135, // 163: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	158, // 164: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	135, // 165: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	68,  // 166: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	142, // 167: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	135, // 168: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	135, // 169: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	135, // 170: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	155, // 171: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	135, // 172: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 173: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	76,  // 174: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	76,  // 175: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	155, // 176: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 177: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	155, // 178: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	159, // 179: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	135, // 180: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	135, // 181: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	135, // 182: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	155, // 183: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 184: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	81,  // 185: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	83,  // 186: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	84,  // 187: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	155, // 188: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	135, // 189: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	135, // 190: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 191: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	155, // 192: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 193: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	88,  // 194: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	86,  // 195: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	87,  // 196: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	73,  // 197: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 198: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	93,  // 199: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	91,  // 200: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	73,  // 201: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	72,  // 202: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	69,  // 203: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	70,  // 204: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	67,  // 205: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	70,  // 206: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	71,  // 207: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	160, // 208: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	161, // 209: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	92,  // 210: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	135, // 211: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	147, // 212: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	135, // 213: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	156, // 214: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	162, // 215: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	163, // 216: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 217: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	164, // 218: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	96,  // 219: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	95,  // 220: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	97,  // 221: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	97,  // 222: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	135, // 223: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	99,  // 224: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	100, // 225: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	135, // 226: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	156, // 227: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	103, // 228: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	103, // 229: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	156, // 230: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	103, // 231: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 232: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	156, // 233: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	108, // 234: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	108, // 235: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	108, // 236: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	109, // 237: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	100, // 238: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 239: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	156, // 240: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	122, // 241: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 242: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 243: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 244: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 245: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 246: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 247: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 248: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 249: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 250: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 251: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 252: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 253: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 254: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 255: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 256: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 257: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 258: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 259: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 260: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 261: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 262: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	75,  // 263: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	78,  // 264: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	80,  // 265: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	85,  // 266: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	94,  // 267: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	101, // 268: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	104, // 269: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	106, // 270: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	110, // 271: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	112, // 272: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	114, // 273: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	116, // 274: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	118, // 275: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	120, // 276: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 277: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 278: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 279: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 280: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 281: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 282: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 283: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 284: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 285: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 286: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 287: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 288: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 289: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 290: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 291: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 292: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 293: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 294: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 295: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 296: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	90,  // 297: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	77,  // 298: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	79,  // 299: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	82,  // 300: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	89,  // 301: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	98,  // 302: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	102, // 303: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	105, // 304: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	107, // 305: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	111, // 306: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	113, // 307: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	115, // 308: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	117, // 309: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	119, // 310: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	121, // 311: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	277, // [277:312] is the sub-list for method output_type
+	242, // [242:277] is the sub-list for method input_type
+	242, // [242:242] is the sub-list for extension type_name
+	242, // [242:242] is the sub-list for extension extendee
+	0,   // [0:242] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -33,7 +33,12 @@ type MarkDeviationsRequest struct {
 	Owner string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	Note  string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	// Only for "known": the deviation is open again from this time on.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
+	// Only for "fixed": the release that has the fix. Steps of releases that were first seen before it do not bring the deviation back.
+	// This field and the next need feature level 10.
+	Release string `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`
+	// Only set the owner, or remove it if owner is empty. The request has no state, and the deviations keep theirs.
+	Assign        bool `protobuf:"varint,8,opt,name=assign,proto3" json:"assign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +113,20 @@ func (x *MarkDeviationsRequest) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *MarkDeviationsRequest) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *MarkDeviationsRequest) GetAssign() bool {
+	if x != nil {
+		return x.Assign
+	}
+	return false
 }
 
 type MarkDeviationsResponse struct {
@@ -185,14 +204,16 @@ var File_spex_v1_triage_proto protoreflect.FileDescriptor
 
 const file_spex_v1_triage_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/triage.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"\xb9\x01\n" +
+	"\x14spex/v1/triage.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"\xeb\x01\n" +
 	"\x15MarkDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x120\n" +
-	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xc4\x01\n" +
+	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x18\n" +
+	"\arelease\x18\a \x01(\tR\arelease\x12\x16\n" +
+	"\x06assign\x18\b \x01(\bR\x06assign\"\xc4\x01\n" +
 	"\x16MarkDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +

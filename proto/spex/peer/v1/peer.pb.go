@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -202,6 +202,7 @@ type ForwardRequest struct {
 	//	*ForwardRequest_Migrate
 	//	*ForwardRequest_Count
 	//	*ForwardRequest_CountRecords
+	//	*ForwardRequest_Probe
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -437,6 +438,15 @@ func (x *ForwardRequest) GetCountRecords() *v11.CountRecords {
 	return nil
 }
 
+func (x *ForwardRequest) GetProbe() *ProbeRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -506,6 +516,10 @@ type ForwardRequest_CountRecords struct {
 	CountRecords *v11.CountRecords `protobuf:"bytes,1000,opt,name=count_records,json=countRecords,proto3,oneof"`
 }
 
+type ForwardRequest_Probe struct {
+	Probe *ProbeRequest `protobuf:"bytes,1001,opt,name=probe,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -538,6 +552,354 @@ func (*ForwardRequest_Count) isForwardRequest_Request() {}
 
 func (*ForwardRequest_CountRecords) isForwardRequest_Request() {}
 
+func (*ForwardRequest_Probe) isForwardRequest_Request() {}
+
+// ProbeRequest asks a shard about deviations of one specification. Times are Unix nanoseconds.
+type ProbeRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Return the impacts of these deviations. The empty id stands for the releases of the specification.
+	Impacts []string `protobuf:"bytes,3,rep,name=impacts,proto3" json:"impacts,omitempty"`
+	// The deviation that the fields below are about, with its id, kind, transition and instance_state.
+	Deviation *v1.DeviationInfo `protobuf:"bytes,4,opt,name=deviation,proto3" json:"deviation,omitempty"`
+	// Return up to so many affected instances, after a place in their order.
+	List      uint32 `protobuf:"varint,5,opt,name=list,proto3" json:"list,omitempty"`
+	AfterTime int64  `protobuf:"varint,6,opt,name=after_time,json=afterTime,proto3" json:"after_time,omitempty"`
+	AfterId   string `protobuf:"bytes,7,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
+	// Count the affected instances, and return the profiles of up to sample_affected of them.
+	Count          bool   `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	SampleAffected uint32 `protobuf:"varint,9,opt,name=sample_affected,json=sampleAffected,proto3" json:"sample_affected,omitempty"`
+	// Look at about so many of all instances, and return the profiles of the comparable ones.
+	SampleAll uint32 `protobuf:"varint,10,opt,name=sample_all,json=sampleAll,proto3" json:"sample_all,omitempty"`
+	// The action of the offending steps.
+	Action        string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeRequest) Reset() {
+	*x = ProbeRequest{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeRequest) ProtoMessage() {}
+
+func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
+func (*ProbeRequest) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ProbeRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ProbeRequest) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *ProbeRequest) GetImpacts() []string {
+	if x != nil {
+		return x.Impacts
+	}
+	return nil
+}
+
+func (x *ProbeRequest) GetDeviation() *v1.DeviationInfo {
+	if x != nil {
+		return x.Deviation
+	}
+	return nil
+}
+
+func (x *ProbeRequest) GetList() uint32 {
+	if x != nil {
+		return x.List
+	}
+	return 0
+}
+
+func (x *ProbeRequest) GetAfterTime() int64 {
+	if x != nil {
+		return x.AfterTime
+	}
+	return 0
+}
+
+func (x *ProbeRequest) GetAfterId() string {
+	if x != nil {
+		return x.AfterId
+	}
+	return ""
+}
+
+func (x *ProbeRequest) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
+func (x *ProbeRequest) GetSampleAffected() uint32 {
+	if x != nil {
+		return x.SampleAffected
+	}
+	return 0
+}
+
+func (x *ProbeRequest) GetSampleAll() uint32 {
+	if x != nil {
+		return x.SampleAll
+	}
+	return 0
+}
+
+func (x *ProbeRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+type ProbeResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Impacts   []*v11.ImpactRecord    `protobuf:"bytes,1,rep,name=impacts,proto3" json:"impacts,omitempty"`
+	Instances []*v1.AffectedInstance `protobuf:"bytes,2,rep,name=instances,proto3" json:"instances,omitempty"`
+	// Set if the list has more instances after this place.
+	ReachedTime int64  `protobuf:"varint,3,opt,name=reached_time,json=reachedTime,proto3" json:"reached_time,omitempty"`
+	ReachedId   string `protobuf:"bytes,4,opt,name=reached_id,json=reachedId,proto3" json:"reached_id,omitempty"`
+	Count       uint64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	// Not 0 if only the instances from this time on were counted and sampled.
+	CountedSince int64      `protobuf:"varint,6,opt,name=counted_since,json=countedSince,proto3" json:"counted_since,omitempty"`
+	Profiles     []*Profile `protobuf:"bytes,7,rep,name=profiles,proto3" json:"profiles,omitempty"`
+	// A larger sample would have more instances.
+	More          bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeResponse) Reset() {
+	*x = ProbeResponse{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeResponse) ProtoMessage() {}
+
+func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
+func (*ProbeResponse) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ProbeResponse) GetImpacts() []*v11.ImpactRecord {
+	if x != nil {
+		return x.Impacts
+	}
+	return nil
+}
+
+func (x *ProbeResponse) GetInstances() []*v1.AffectedInstance {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+func (x *ProbeResponse) GetReachedTime() int64 {
+	if x != nil {
+		return x.ReachedTime
+	}
+	return 0
+}
+
+func (x *ProbeResponse) GetReachedId() string {
+	if x != nil {
+		return x.ReachedId
+	}
+	return ""
+}
+
+func (x *ProbeResponse) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ProbeResponse) GetCountedSince() int64 {
+	if x != nil {
+		return x.CountedSince
+	}
+	return 0
+}
+
+func (x *ProbeResponse) GetProfiles() []*Profile {
+	if x != nil {
+		return x.Profiles
+	}
+	return nil
+}
+
+func (x *ProbeResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// Profile is what a comparison knows of an instance, and of its offending step or a comparable one.
+type Profile struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Affected bool                   `protobuf:"varint,1,opt,name=affected,proto3" json:"affected,omitempty"`
+	// Empty if the instance has no such step.
+	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	// When the step happened, and how much later the finding.
+	Happened int64             `protobuf:"varint,3,opt,name=happened,proto3" json:"happened,omitempty"`
+	Waited   int64             `protobuf:"varint,4,opt,name=waited,proto3" json:"waited,omitempty"`
+	Sender   *v12.Sender       `protobuf:"bytes,5,opt,name=sender,proto3" json:"sender,omitempty"`
+	Meta     map[string]string `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Data     map[string]string `protobuf:"bytes,7,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The action of the step before. Empty if there is none to compare.
+	StepBefore    string `protobuf:"bytes,8,opt,name=step_before,json=stepBefore,proto3" json:"step_before,omitempty"`
+	Race          bool   `protobuf:"varint,9,opt,name=race,proto3" json:"race,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Profile) Reset() {
+	*x = Profile{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Profile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Profile) ProtoMessage() {}
+
+func (x *Profile) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Profile.ProtoReflect.Descriptor instead.
+func (*Profile) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Profile) GetAffected() bool {
+	if x != nil {
+		return x.Affected
+	}
+	return false
+}
+
+func (x *Profile) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *Profile) GetHappened() int64 {
+	if x != nil {
+		return x.Happened
+	}
+	return 0
+}
+
+func (x *Profile) GetWaited() int64 {
+	if x != nil {
+		return x.Waited
+	}
+	return 0
+}
+
+func (x *Profile) GetSender() *v12.Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+func (x *Profile) GetMeta() map[string]string {
+	if x != nil {
+		return x.Meta
+	}
+	return nil
+}
+
+func (x *Profile) GetData() map[string]string {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Profile) GetStepBefore() string {
+	if x != nil {
+		return x.StepBefore
+	}
+	return ""
+}
+
+func (x *Profile) GetRace() bool {
+	if x != nil {
+		return x.Race
+	}
+	return false
+}
+
 // TrialRequest has a shard judge up to limit instances, after an identifier, by a compiled specification.
 type TrialRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -551,7 +913,7 @@ type TrialRequest struct {
 
 func (x *TrialRequest) Reset() {
 	*x = TrialRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +925,7 @@ func (x *TrialRequest) String() string {
 func (*TrialRequest) ProtoMessage() {}
 
 func (x *TrialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +938,7 @@ func (x *TrialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
 func (*TrialRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TrialRequest) GetNamespace() string {
@@ -619,7 +981,7 @@ type SpecLimit struct {
 
 func (x *SpecLimit) Reset() {
 	*x = SpecLimit{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +993,7 @@ func (x *SpecLimit) String() string {
 func (*SpecLimit) ProtoMessage() {}
 
 func (x *SpecLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +1006,7 @@ func (x *SpecLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecLimit.ProtoReflect.Descriptor instead.
 func (*SpecLimit) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SpecLimit) GetNamespace() string {
@@ -676,7 +1038,7 @@ type ReadModelsRequest struct {
 
 func (x *ReadModelsRequest) Reset() {
 	*x = ReadModelsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +1050,7 @@ func (x *ReadModelsRequest) String() string {
 func (*ReadModelsRequest) ProtoMessage() {}
 
 func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +1063,7 @@ func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsRequest.ProtoReflect.Descriptor instead.
 func (*ReadModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadModelsRequest) GetNamespace() string {
@@ -734,7 +1096,7 @@ type ReadModelsResponse struct {
 
 func (x *ReadModelsResponse) Reset() {
 	*x = ReadModelsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +1108,7 @@ func (x *ReadModelsResponse) String() string {
 func (*ReadModelsResponse) ProtoMessage() {}
 
 func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +1121,7 @@ func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsResponse.ProtoReflect.Descriptor instead.
 func (*ReadModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
@@ -778,7 +1140,7 @@ type StepBatch struct {
 
 func (x *StepBatch) Reset() {
 	*x = StepBatch{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +1152,7 @@ func (x *StepBatch) String() string {
 func (*StepBatch) ProtoMessage() {}
 
 func (x *StepBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +1165,7 @@ func (x *StepBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatch.ProtoReflect.Descriptor instead.
 func (*StepBatch) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StepBatch) GetSteps() []*v1.TransitionRequest {
@@ -822,7 +1184,7 @@ type StepBatchResult struct {
 
 func (x *StepBatchResult) Reset() {
 	*x = StepBatchResult{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +1196,7 @@ func (x *StepBatchResult) String() string {
 func (*StepBatchResult) ProtoMessage() {}
 
 func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +1209,7 @@ func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatchResult.ProtoReflect.Descriptor instead.
 func (*StepBatchResult) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StepBatchResult) GetResults() []*v1.TransitionResult {
@@ -868,7 +1230,7 @@ type SlotSpan struct {
 
 func (x *SlotSpan) Reset() {
 	*x = SlotSpan{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1242,7 @@ func (x *SlotSpan) String() string {
 func (*SlotSpan) ProtoMessage() {}
 
 func (x *SlotSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1255,7 @@ func (x *SlotSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotSpan.ProtoReflect.Descriptor instead.
 func (*SlotSpan) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SlotSpan) GetFirst() uint32 {
@@ -931,6 +1293,7 @@ type ForwardResponse struct {
 	//	*ForwardResponse_Trial
 	//	*ForwardResponse_Migrate
 	//	*ForwardResponse_Count
+	//	*ForwardResponse_Probe
 	Response      isForwardResponse_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -938,7 +1301,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -950,7 +1313,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -963,7 +1326,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ForwardResponse) GetSplits() []*v11.Split {
@@ -1106,6 +1469,15 @@ func (x *ForwardResponse) GetCount() *v1.CountInstancesResponse {
 	return nil
 }
 
+func (x *ForwardResponse) GetProbe() *ProbeResponse {
+	if x != nil {
+		if x, ok := x.Response.(*ForwardResponse_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
 type isForwardResponse_Response interface {
 	isForwardResponse_Response()
 }
@@ -1166,6 +1538,10 @@ type ForwardResponse_Count struct {
 	Count *v1.CountInstancesResponse `protobuf:"bytes,601,opt,name=count,proto3,oneof"`
 }
 
+type ForwardResponse_Probe struct {
+	Probe *ProbeResponse `protobuf:"bytes,1001,opt,name=probe,proto3,oneof"`
+}
+
 func (*ForwardResponse_Init) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Steps) isForwardResponse_Response() {}
@@ -1194,6 +1570,8 @@ func (*ForwardResponse_Migrate) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Count) isForwardResponse_Response() {}
 
+func (*ForwardResponse_Probe) isForwardResponse_Response() {}
+
 type ProposeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        *Target                `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
@@ -1204,7 +1582,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1594,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1607,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProposeRequest) GetTarget() *Target {
@@ -1267,7 +1645,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1657,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1670,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1353,7 +1731,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1743,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1756,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReadIndexRequest) GetTarget() *Target {
@@ -1397,7 +1775,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1787,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1800,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1447,7 +1825,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1837,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1850,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConfirmRequest) GetTarget() *Target {
@@ -1517,7 +1895,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1907,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1920,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConfirmResponse) GetConfirmed() bool {
@@ -1598,7 +1976,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1988,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +2001,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PledgeRequest) GetTarget() *Target {
@@ -1680,7 +2058,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +2070,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +2083,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PledgeResponse) GetPledged() bool {
@@ -1740,7 +2118,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +2130,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +2143,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinRequest) GetTarget() *Target {
@@ -1798,7 +2176,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2188,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2201,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1853,7 +2231,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2243,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2256,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StatusRequest) GetTarget() *Target {
@@ -1975,7 +2353,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2365,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2378,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StatusResponse) GetGroups() []*GroupStatus {
@@ -2165,7 +2543,7 @@ type Links struct {
 
 func (x *Links) Reset() {
 	*x = Links{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2555,7 @@ func (x *Links) String() string {
 func (*Links) ProtoMessage() {}
 
 func (x *Links) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2568,7 @@ func (x *Links) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Links.ProtoReflect.Descriptor instead.
 func (*Links) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Links) GetDirect() []string {
@@ -2253,7 +2631,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2265,7 +2643,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2278,7 +2656,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -2442,7 +2820,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2454,7 +2832,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2467,7 +2845,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Laggard) GetNode() string {
@@ -2513,7 +2891,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2903,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2916,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -2609,7 +2987,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2999,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +3012,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -2674,7 +3052,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2686,7 +3064,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2699,7 +3077,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -2745,7 +3123,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +3135,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +3148,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 type PlacementRequest struct {
@@ -2782,7 +3160,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +3172,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +3185,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -2836,7 +3214,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +3226,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +3239,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -2927,7 +3305,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3317,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3330,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -3001,7 +3379,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3391,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3404,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -3061,7 +3439,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3451,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3464,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -3112,7 +3490,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3124,7 +3502,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3137,7 +3515,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -3151,14 +3529,14 @@ var File_spex_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x13spex/v1/count.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
+	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x13spex/v1/count.proto\x1a\x17spex/v1/diagnosis.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
 	"\x06Target\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xba\t\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xef\t\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -3185,8 +3563,51 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05trial\x18\x88\x04 \x01(\v2\x1a.spex.peer.v1.TrialRequestH\x00R\x05trial\x12=\n" +
 	"\amigrate\x18\x89\x04 \x01(\v2 .spex.v1.MigrateInstancesRequestH\x00R\amigrate\x127\n" +
 	"\x05count\x18\xd9\x04 \x01(\v2\x1e.spex.v1.CountInstancesRequestH\x00R\x05count\x12C\n" +
-	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecordsB\t\n" +
-	"\arequest\"\x9c\x01\n" +
+	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecords\x123\n" +
+	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probeB\t\n" +
+	"\arequest\"\xd4\x02\n" +
+	"\fProbeRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x18\n" +
+	"\aimpacts\x18\x03 \x03(\tR\aimpacts\x124\n" +
+	"\tdeviation\x18\x04 \x01(\v2\x16.spex.v1.DeviationInfoR\tdeviation\x12\x12\n" +
+	"\x04list\x18\x05 \x01(\rR\x04list\x12\x1d\n" +
+	"\n" +
+	"after_time\x18\x06 \x01(\x03R\tafterTime\x12\x19\n" +
+	"\bafter_id\x18\a \x01(\tR\aafterId\x12\x14\n" +
+	"\x05count\x18\b \x01(\bR\x05count\x12'\n" +
+	"\x0fsample_affected\x18\t \x01(\rR\x0esampleAffected\x12\x1d\n" +
+	"\n" +
+	"sample_all\x18\n" +
+	" \x01(\rR\tsampleAll\x12\x16\n" +
+	"\x06action\x18\v \x01(\tR\x06action\"\xc3\x02\n" +
+	"\rProbeResponse\x125\n" +
+	"\aimpacts\x18\x01 \x03(\v2\x1b.spex.state.v1.ImpactRecordR\aimpacts\x127\n" +
+	"\tinstances\x18\x02 \x03(\v2\x19.spex.v1.AffectedInstanceR\tinstances\x12!\n" +
+	"\freached_time\x18\x03 \x01(\x03R\vreachedTime\x12\x1d\n" +
+	"\n" +
+	"reached_id\x18\x04 \x01(\tR\treachedId\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\x04R\x05count\x12#\n" +
+	"\rcounted_since\x18\x06 \x01(\x03R\fcountedSince\x121\n" +
+	"\bprofiles\x18\a \x03(\v2\x15.spex.peer.v1.ProfileR\bprofiles\x12\x12\n" +
+	"\x04more\x18\b \x01(\bR\x04more\"\xb1\x03\n" +
+	"\aProfile\x12\x1a\n" +
+	"\baffected\x18\x01 \x01(\bR\baffected\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +
+	"\bhappened\x18\x03 \x01(\x03R\bhappened\x12\x16\n" +
+	"\x06waited\x18\x04 \x01(\x03R\x06waited\x12-\n" +
+	"\x06sender\x18\x05 \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x123\n" +
+	"\x04meta\x18\x06 \x03(\v2\x1f.spex.peer.v1.Profile.MetaEntryR\x04meta\x123\n" +
+	"\x04data\x18\a \x03(\v2\x1f.spex.peer.v1.Profile.DataEntryR\x04data\x12\x1f\n" +
+	"\vstep_before\x18\b \x01(\tR\n" +
+	"stepBefore\x12\x12\n" +
+	"\x04race\x18\t \x01(\bR\x04race\x1a7\n" +
+	"\tMetaEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x01\n" +
 	"\fTrialRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12B\n" +
 	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x14\n" +
@@ -3207,7 +3628,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
 	"\bSlotSpan\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
-	"\x03end\x18\x02 \x01(\rR\x03end\"\x83\a\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\"\xb9\a\n" +
 	"\x0fForwardResponse\x12-\n" +
 	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12+\n" +
 	"\x04init\x18\n" +
@@ -3226,7 +3647,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06notify\x18\xdc\x01 \x01(\v2\x19.spex.v1.NotificationTestH\x00R\x06notify\x12:\n" +
 	"\x05trial\x18\x88\x04 \x01(\v2!.spex.v1.TrySpecificationResponseH\x00R\x05trial\x12>\n" +
 	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrate\x128\n" +
-	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05countB\n" +
+	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05count\x124\n" +
+	"\x05probe\x18\xe9\a \x01(\v2\x1b.spex.peer.v1.ProbeResponseH\x00R\x05probeB\n" +
 	"\n" +
 	"\bresponse\"p\n" +
 	"\x0eProposeRequest\x12,\n" +
@@ -3430,172 +3852,190 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
 	(*ForwardRequest)(nil),                 // 2: spex.peer.v1.ForwardRequest
-	(*TrialRequest)(nil),                   // 3: spex.peer.v1.TrialRequest
-	(*SpecLimit)(nil),                      // 4: spex.peer.v1.SpecLimit
-	(*ReadModelsRequest)(nil),              // 5: spex.peer.v1.ReadModelsRequest
-	(*ReadModelsResponse)(nil),             // 6: spex.peer.v1.ReadModelsResponse
-	(*StepBatch)(nil),                      // 7: spex.peer.v1.StepBatch
-	(*StepBatchResult)(nil),                // 8: spex.peer.v1.StepBatchResult
-	(*SlotSpan)(nil),                       // 9: spex.peer.v1.SlotSpan
-	(*ForwardResponse)(nil),                // 10: spex.peer.v1.ForwardResponse
-	(*ProposeRequest)(nil),                 // 11: spex.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),                // 12: spex.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),               // 13: spex.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),              // 14: spex.peer.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),                 // 15: spex.peer.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),                // 16: spex.peer.v1.ConfirmResponse
-	(*PledgeRequest)(nil),                  // 17: spex.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),                 // 18: spex.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),                    // 19: spex.peer.v1.JoinRequest
-	(*JoinResponse)(nil),                   // 20: spex.peer.v1.JoinResponse
-	(*StatusRequest)(nil),                  // 21: spex.peer.v1.StatusRequest
-	(*StatusResponse)(nil),                 // 22: spex.peer.v1.StatusResponse
-	(*Links)(nil),                          // 23: spex.peer.v1.Links
-	(*GroupStatus)(nil),                    // 24: spex.peer.v1.GroupStatus
-	(*Laggard)(nil),                        // 25: spex.peer.v1.Laggard
-	(*ReadReportsRequest)(nil),             // 26: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 27: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 28: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 29: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 30: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 31: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 32: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 33: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 34: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 35: spex.peer.v1.ReadStateResponse
-	(*v1.InitInstanceRequest)(nil),         // 36: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 37: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 38: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 39: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 40: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 41: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 42: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 43: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 44: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 45: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 46: spex.v1.CountInstancesRequest
-	(*v11.CountRecords)(nil),               // 47: spex.state.v1.CountRecords
-	(*v12.Specification)(nil),              // 48: spex.types.v1.Specification
-	(*v11.Tally)(nil),                      // 49: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 50: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 51: spex.v1.TransitionResult
-	(*v11.Split)(nil),                      // 52: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 53: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 54: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 55: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 56: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 57: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 58: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 59: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 60: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 61: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 62: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 63: spex.v1.CountInstancesResponse
-	(*v11.Command)(nil),                    // 64: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 65: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 66: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 67: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 68: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 69: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 70: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 71: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 72: spex.v1.ReportGap
+	(*ProbeRequest)(nil),                   // 3: spex.peer.v1.ProbeRequest
+	(*ProbeResponse)(nil),                  // 4: spex.peer.v1.ProbeResponse
+	(*Profile)(nil),                        // 5: spex.peer.v1.Profile
+	(*TrialRequest)(nil),                   // 6: spex.peer.v1.TrialRequest
+	(*SpecLimit)(nil),                      // 7: spex.peer.v1.SpecLimit
+	(*ReadModelsRequest)(nil),              // 8: spex.peer.v1.ReadModelsRequest
+	(*ReadModelsResponse)(nil),             // 9: spex.peer.v1.ReadModelsResponse
+	(*StepBatch)(nil),                      // 10: spex.peer.v1.StepBatch
+	(*StepBatchResult)(nil),                // 11: spex.peer.v1.StepBatchResult
+	(*SlotSpan)(nil),                       // 12: spex.peer.v1.SlotSpan
+	(*ForwardResponse)(nil),                // 13: spex.peer.v1.ForwardResponse
+	(*ProposeRequest)(nil),                 // 14: spex.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),                // 15: spex.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),               // 16: spex.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),              // 17: spex.peer.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),                 // 18: spex.peer.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),                // 19: spex.peer.v1.ConfirmResponse
+	(*PledgeRequest)(nil),                  // 20: spex.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),                 // 21: spex.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),                    // 22: spex.peer.v1.JoinRequest
+	(*JoinResponse)(nil),                   // 23: spex.peer.v1.JoinResponse
+	(*StatusRequest)(nil),                  // 24: spex.peer.v1.StatusRequest
+	(*StatusResponse)(nil),                 // 25: spex.peer.v1.StatusResponse
+	(*Links)(nil),                          // 26: spex.peer.v1.Links
+	(*GroupStatus)(nil),                    // 27: spex.peer.v1.GroupStatus
+	(*Laggard)(nil),                        // 28: spex.peer.v1.Laggard
+	(*ReadReportsRequest)(nil),             // 29: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 30: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 31: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 32: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 33: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 34: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 35: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 36: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 37: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 38: spex.peer.v1.ReadStateResponse
+	nil,                                    // 39: spex.peer.v1.Profile.MetaEntry
+	nil,                                    // 40: spex.peer.v1.Profile.DataEntry
+	(*v1.InitInstanceRequest)(nil),         // 41: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 42: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 43: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 44: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 45: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 46: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 47: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 48: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 49: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 50: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 51: spex.v1.CountInstancesRequest
+	(*v11.CountRecords)(nil),               // 52: spex.state.v1.CountRecords
+	(*v1.DeviationInfo)(nil),               // 53: spex.v1.DeviationInfo
+	(*v11.ImpactRecord)(nil),               // 54: spex.state.v1.ImpactRecord
+	(*v1.AffectedInstance)(nil),            // 55: spex.v1.AffectedInstance
+	(*v12.Sender)(nil),                     // 56: spex.types.v1.Sender
+	(*v12.Specification)(nil),              // 57: spex.types.v1.Specification
+	(*v11.Tally)(nil),                      // 58: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 59: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 60: spex.v1.TransitionResult
+	(*v11.Split)(nil),                      // 61: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 62: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 63: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 64: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 65: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 66: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 67: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 68: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 69: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 70: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 71: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 72: spex.v1.CountInstancesResponse
+	(*v11.Command)(nil),                    // 73: spex.state.v1.Command
+	(*v12.ErrorDetail)(nil),                // 74: spex.types.v1.ErrorDetail
+	(*v11.Node)(nil),                       // 75: spex.state.v1.Node
+	(*v12.Space)(nil),                      // 76: spex.types.v1.Space
+	(*v12.Memory)(nil),                     // 77: spex.types.v1.Memory
+	(*v12.Notifications)(nil),              // 78: spex.types.v1.Notifications
+	(v12.ReportKind)(0),                    // 79: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 80: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 81: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
-	4,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
-	9,  // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
-	36, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
-	7,  // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	37, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	38, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	39, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	40, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	41, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	42, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	43, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	26, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
-	5,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	44, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
-	3,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	45, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	46, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	47, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
-	48, // 19: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	49, // 20: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	50, // 21: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	51, // 22: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	52, // 23: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	53, // 24: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	8,  // 25: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	54, // 26: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	55, // 27: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	56, // 28: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	57, // 29: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	58, // 30: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	59, // 31: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	27, // 32: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	6,  // 33: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	60, // 34: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	61, // 35: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	62, // 36: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	63, // 37: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	1,  // 38: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	64, // 39: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	65, // 40: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 41: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 42: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 43: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 44: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	66, // 45: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 46: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	24, // 47: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	67, // 48: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	68, // 49: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	69, // 50: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	23, // 51: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
-	25, // 52: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	70, // 53: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	71, // 54: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	72, // 55: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 56: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 57: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 58: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	32, // 59: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	32, // 60: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	32, // 61: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	33, // 62: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 63: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 64: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	11, // 65: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	13, // 66: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	15, // 67: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	17, // 68: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	19, // 69: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	21, // 70: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	28, // 71: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	30, // 72: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	34, // 73: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	10, // 74: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	12, // 75: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	14, // 76: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	16, // 77: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	18, // 78: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	20, // 79: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	22, // 80: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	29, // 81: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	31, // 82: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	35, // 83: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	74, // [74:84] is the sub-list for method output_type
-	64, // [64:74] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	7,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
+	12, // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
+	41, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	10, // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
+	42, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	43, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	44, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	45, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	46, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	47, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	48, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	29, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	8,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
+	49, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	6,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
+	50, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	51, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	52, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
+	3,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
+	53, // 20: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
+	54, // 21: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
+	55, // 22: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
+	5,  // 23: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
+	56, // 24: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
+	39, // 25: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
+	40, // 26: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
+	57, // 27: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	58, // 28: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	59, // 29: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	60, // 30: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	61, // 31: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	62, // 32: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	11, // 33: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	63, // 34: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	64, // 35: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	65, // 36: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	66, // 37: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	67, // 38: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	68, // 39: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	30, // 40: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	9,  // 41: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	69, // 42: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	70, // 43: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	71, // 44: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	72, // 45: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	4,  // 46: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
+	1,  // 47: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	73, // 48: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	74, // 49: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 50: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 51: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 52: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 53: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	75, // 54: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 55: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	27, // 56: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	76, // 57: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	77, // 58: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	78, // 59: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	26, // 60: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	28, // 61: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	79, // 62: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	80, // 63: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	81, // 64: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 65: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 66: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 67: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	35, // 68: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	35, // 69: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	35, // 70: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	36, // 71: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 72: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 73: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	14, // 74: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	16, // 75: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	18, // 76: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	20, // 77: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	22, // 78: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	24, // 79: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	31, // 80: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	33, // 81: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	37, // 82: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	13, // 83: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	15, // 84: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	17, // 85: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	19, // 86: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	21, // 87: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	23, // 88: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	25, // 89: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	32, // 90: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	34, // 91: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	38, // 92: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	83, // [83:93] is the sub-list for method output_type
+	73, // [73:83] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3620,8 +4060,9 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Migrate)(nil),
 		(*ForwardRequest_Count)(nil),
 		(*ForwardRequest_CountRecords)(nil),
+		(*ForwardRequest_Probe)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[9].OneofWrappers = []any{
+	file_spex_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
 		(*ForwardResponse_Steps)(nil),
 		(*ForwardResponse_Delete)(nil),
@@ -3636,16 +4077,17 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Trial)(nil),
 		(*ForwardResponse_Migrate)(nil),
 		(*ForwardResponse_Count)(nil),
+		(*ForwardResponse_Probe)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[25].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[24].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -202,7 +202,7 @@ func (x Observation_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Observation_Mode.Descriptor instead.
 func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19, 0}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20, 0}
 }
 
 // Entry is the data of one Raft log entry: a batch of commands.
@@ -1853,8 +1853,10 @@ func (x *SourceMemo) GetTime() int64 {
 
 // MarkDeviations records decisions about deviations of one namespace. The catalog adds principal and time.
 type MarkDeviations struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Decisions     []*Decision            `protobuf:"bytes,1,rep,name=decisions,proto3" json:"decisions,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Decisions []*Decision            `protobuf:"bytes,1,rep,name=decisions,proto3" json:"decisions,omitempty"`
+	// Only the owners of the decisions count, and all else stays. From feature level 10 on.
+	Assign        bool `protobuf:"varint,2,opt,name=assign,proto3" json:"assign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1896,6 +1898,13 @@ func (x *MarkDeviations) GetDecisions() []*Decision {
 	return nil
 }
 
+func (x *MarkDeviations) GetAssign() bool {
+	if x != nil {
+		return x.Assign
+	}
+	return false
+}
+
 // Decision is the newest decision about a deviation. One without an id notes when its specification was last deleted.
 type Decision struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1913,7 +1922,13 @@ type Decision struct {
 	SeenCount uint64 `protobuf:"varint,11,opt,name=seen_count,json=seenCount,proto3" json:"seen_count,omitempty"`
 	// For a deletion: the highest deleted version that the catalog has removed. Later versions get higher numbers. The deletion
 	// without a specification stands for all whose notes had to make room. From feature level 10 on.
-	LastVersion   uint64 `protobuf:"varint,12,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"`
+	LastVersion uint64 `protobuf:"varint,12,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"`
+	// The fields from here on begin at feature level 10; see spex.v1.Triage.
+	Release      string `protobuf:"bytes,13,opt,name=release,proto3" json:"release,omitempty"`
+	AssignedBy   string `protobuf:"bytes,14,opt,name=assigned_by,json=assignedBy,proto3" json:"assigned_by,omitempty"`
+	AssignedTime int64  `protobuf:"varint,15,opt,name=assigned_time,json=assignedTime,proto3" json:"assigned_time,omitempty"`
+	// The release as the shards knew it at the time of the decision, once for each service. They may forget it later.
+	ReleaseSeen   []*ReleaseRecord `protobuf:"bytes,16,rep,name=release_seen,json=releaseSeen,proto3" json:"release_seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2032,6 +2047,115 @@ func (x *Decision) GetLastVersion() uint64 {
 	return 0
 }
 
+func (x *Decision) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *Decision) GetAssignedBy() string {
+	if x != nil {
+		return x.AssignedBy
+	}
+	return ""
+}
+
+func (x *Decision) GetAssignedTime() int64 {
+	if x != nil {
+		return x.AssignedTime
+	}
+	return 0
+}
+
+func (x *Decision) GetReleaseSeen() []*ReleaseRecord {
+	if x != nil {
+		return x.ReleaseSeen
+	}
+	return nil
+}
+
+// ReleaseRecord says when a release of a service was seen, in any step or in the findings of a deviation. Times are Unix nanoseconds.
+type ReleaseRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As provenance.Release encodes it. Empty for the findings whose steps name no release.
+	Release   string `protobuf:"bytes,1,opt,name=release,proto3" json:"release,omitempty"`
+	FirstTime int64  `protobuf:"varint,2,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
+	// For findings: when the last one happened.
+	LastTime int64 `protobuf:"varint,3,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// Negative if another shard has counted findings that were withdrawn here.
+	Findings int64 `protobuf:"zigzag64,4,opt,name=findings,proto3" json:"findings,omitempty"`
+	// When the first finding happened.
+	FirstHappened int64 `protobuf:"varint,5,opt,name=first_happened,json=firstHappened,proto3" json:"first_happened,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseRecord) Reset() {
+	*x = ReleaseRecord{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseRecord) ProtoMessage() {}
+
+func (x *ReleaseRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseRecord.ProtoReflect.Descriptor instead.
+func (*ReleaseRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReleaseRecord) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *ReleaseRecord) GetFirstTime() int64 {
+	if x != nil {
+		return x.FirstTime
+	}
+	return 0
+}
+
+func (x *ReleaseRecord) GetLastTime() int64 {
+	if x != nil {
+		return x.LastTime
+	}
+	return 0
+}
+
+func (x *ReleaseRecord) GetFindings() int64 {
+	if x != nil {
+		return x.Findings
+	}
+	return 0
+}
+
+func (x *ReleaseRecord) GetFirstHappened() int64 {
+	if x != nil {
+		return x.FirstHappened
+	}
+	return 0
+}
+
 // MigrateInstances moves instances to a version of their specification: the first ones, as far as the work of one entry reaches.
 type MigrateInstances struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2045,7 +2169,7 @@ type MigrateInstances struct {
 
 func (x *MigrateInstances) Reset() {
 	*x = MigrateInstances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2057,7 +2181,7 @@ func (x *MigrateInstances) String() string {
 func (*MigrateInstances) ProtoMessage() {}
 
 func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2070,7 +2194,7 @@ func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
 func (*MigrateInstances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MigrateInstances) GetSpec() *SpecKey {
@@ -2105,7 +2229,7 @@ type MigratedInstance struct {
 
 func (x *MigratedInstance) Reset() {
 	*x = MigratedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2241,7 @@ func (x *MigratedInstance) String() string {
 func (*MigratedInstance) ProtoMessage() {}
 
 func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2254,7 @@ func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
 func (*MigratedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MigratedInstance) GetId() string {
@@ -2159,7 +2283,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2295,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2308,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -2216,7 +2340,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2352,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2365,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -2286,7 +2410,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2422,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2435,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -2366,7 +2490,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2502,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2515,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Key) GetNamespace() string {
@@ -2425,14 +2549,16 @@ type InitInstance struct {
 	Refused    string `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
 	EventClock bool   `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// See spex.v1.TransitionRequest. From feature level 10 on.
-	DoubtMillis   uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
+	DoubtMillis uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
+	// As provenance.Stamp encodes it. From feature level 10 on.
+	Stamp         string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2570,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2583,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -2530,6 +2656,13 @@ func (x *InitInstance) GetDoubtMillis() uint32 {
 	return 0
 }
 
+func (x *InitInstance) GetStamp() string {
+	if x != nil {
+		return x.Stamp
+	}
+	return ""
+}
+
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Key       *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2557,14 +2690,16 @@ type Step struct {
 	// See spex.v1.TransitionRequest. From feature level 10 on.
 	DoubtMillis uint32 `protobuf:"varint,502,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	// Unset for a step that has an action and none of the fields of an Observation.
-	Observation   *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
+	Observation *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
+	// As provenance.Stamp encodes it. From feature level 10 on.
+	Stamp         string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2711,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2724,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Step) GetKey() *Key {
@@ -2697,6 +2832,13 @@ func (x *Step) GetObservation() *Observation {
 	return nil
 }
 
+func (x *Step) GetStamp() string {
+	if x != nil {
+		return x.Stamp
+	}
+	return ""
+}
+
 // Observation has what a step says that was read from a running system; see spex.v1.TransitionRequest.
 type Observation struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2727,7 +2869,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2881,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2894,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Observation) GetMode() Observation_Mode {
@@ -2874,7 +3016,7 @@ type PastPart struct {
 
 func (x *PastPart) Reset() {
 	*x = PastPart{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +3028,7 @@ func (x *PastPart) String() string {
 func (*PastPart) ProtoMessage() {}
 
 func (x *PastPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +3041,7 @@ func (x *PastPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPart.ProtoReflect.Descriptor instead.
 func (*PastPart) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PastPart) GetActions() []string {
@@ -2952,7 +3094,7 @@ type PastRow struct {
 
 func (x *PastRow) Reset() {
 	*x = PastRow{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3106,7 @@ func (x *PastRow) String() string {
 func (*PastRow) ProtoMessage() {}
 
 func (x *PastRow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3119,7 @@ func (x *PastRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRow.ProtoReflect.Descriptor instead.
 func (*PastRow) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PastRow) GetAction() string {
@@ -3019,7 +3161,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3173,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3186,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -3075,7 +3217,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3229,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3242,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -3171,7 +3313,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3325,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3338,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -3230,7 +3372,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3384,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3397,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -3286,7 +3428,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3440,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3453,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -3340,7 +3482,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3494,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3507,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -3391,7 +3533,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3545,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3558,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -3466,7 +3608,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3620,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3633,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -3529,7 +3671,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +3683,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +3696,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -3596,7 +3738,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3750,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3763,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -3675,7 +3817,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3829,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3842,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -3746,7 +3888,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +3900,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +3913,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -3808,7 +3950,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +3962,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3975,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -3867,7 +4009,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3879,7 +4021,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3892,7 +4034,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -3935,7 +4077,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4089,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4102,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -3992,7 +4134,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4146,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4159,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -4061,7 +4203,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4215,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4228,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -4125,7 +4267,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4279,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4292,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -4177,7 +4319,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4331,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4344,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -4226,7 +4368,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4380,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4251,7 +4393,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -4296,7 +4438,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4450,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4463,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -4387,7 +4529,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4399,7 +4541,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4554,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -4500,14 +4642,16 @@ type Settings struct {
 	// newest included.
 	SpecVersions uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
 	// Whether the leader of the catalog splits shards when there are too few for the nodes. From feature level 8 on.
-	AutoSplit     bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
+	AutoSplit bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
+	// From feature level 10 on.
+	TraceUrl      string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4663,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4676,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -4570,6 +4714,13 @@ func (x *Settings) GetAutoSplit() bool {
 	return false
 }
 
+func (x *Settings) GetTraceUrl() string {
+	if x != nil {
+		return x.TraceUrl
+	}
+	return ""
+}
+
 // ChangeSettings changes the settings that are present.
 type ChangeSettings struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -4578,13 +4729,14 @@ type ChangeSettings struct {
 	Tombstones         *uint64                `protobuf:"varint,112,opt,name=tombstones,proto3,oneof" json:"tombstones,omitempty"`
 	SpecVersions       *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
 	AutoSplit          *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
+	TraceUrl           *string                `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3,oneof" json:"trace_url,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4748,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4761,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -4647,6 +4799,13 @@ func (x *ChangeSettings) GetAutoSplit() bool {
 	return false
 }
 
+func (x *ChangeSettings) GetTraceUrl() string {
+	if x != nil && x.TraceUrl != nil {
+		return *x.TraceUrl
+	}
+	return ""
+}
+
 // RetireSpecification begins to retire a version of a specification that has enough
 // newer versions, or that was deleted. The catalog forgets the version once every shard has dropped it.
 type RetireSpecification struct {
@@ -4658,7 +4817,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4829,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4842,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -4705,7 +4864,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4876,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4889,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -4770,7 +4929,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4782,7 +4941,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4795,7 +4954,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Node) GetId() string {
@@ -4859,7 +5018,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4871,7 +5030,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4884,7 +5043,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -4917,7 +5076,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4929,7 +5088,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4942,7 +5101,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -4961,7 +5120,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4973,7 +5132,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4986,7 +5145,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -5007,7 +5166,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5178,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5191,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -5060,7 +5219,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5231,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5244,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -5106,7 +5265,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5118,7 +5277,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +5290,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -5160,7 +5319,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5331,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5344,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -5216,7 +5375,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5387,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5400,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -5277,7 +5436,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5289,7 +5448,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5302,7 +5461,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -5337,7 +5496,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5349,7 +5508,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5362,7 +5521,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -5387,7 +5546,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5558,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5571,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -5451,7 +5610,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5463,7 +5622,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5476,7 +5635,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -5517,7 +5676,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5529,7 +5688,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5542,7 +5701,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -5572,7 +5731,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5743,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5756,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -5641,7 +5800,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +5812,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +5825,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -5737,7 +5896,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5908,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +5921,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -5821,7 +5980,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5833,7 +5992,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5846,7 +6005,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -5888,7 +6047,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5900,7 +6059,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5913,7 +6072,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -5941,7 +6100,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5953,7 +6112,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5966,7 +6125,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -6017,7 +6176,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6029,7 +6188,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6042,7 +6201,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -6082,7 +6241,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6253,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6266,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -6157,7 +6316,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6328,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6341,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -6213,7 +6372,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6384,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6397,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -6281,7 +6440,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6293,7 +6452,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6306,7 +6465,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Token) GetId() string {
@@ -6368,7 +6527,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6380,7 +6539,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6393,7 +6552,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -6412,7 +6571,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6583,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6596,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -6463,7 +6622,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6475,7 +6634,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6488,7 +6647,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Change) GetTime() int64 {
@@ -6565,7 +6724,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +6736,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +6749,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -6661,7 +6820,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6673,7 +6832,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6686,7 +6845,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -6716,7 +6875,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6728,7 +6887,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6741,7 +6900,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -6771,7 +6930,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6783,7 +6942,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6796,7 +6955,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -6834,7 +6993,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6846,7 +7005,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6859,7 +7018,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Note) GetName() string {
@@ -6899,7 +7058,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6911,7 +7070,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6924,7 +7083,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -6966,7 +7125,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6978,7 +7137,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6991,7 +7150,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -7018,7 +7177,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7030,7 +7189,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7043,7 +7202,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -7075,7 +7234,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7087,7 +7246,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7100,7 +7259,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -7291,9 +7450,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05specs\x18\x04 \x03(\tR\x05specs\x12\x1a\n" +
 	"\brevision\x18\x05 \x01(\x04R\brevision\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\fR\acontent\x12\x12\n" +
-	"\x04time\x18\a \x01(\x03R\x04time\"G\n" +
+	"\x04time\x18\a \x01(\x03R\x04time\"_\n" +
 	"\x0eMarkDeviations\x125\n" +
-	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\xb3\x02\n" +
+	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\x12\x16\n" +
+	"\x06assign\x18\x02 \x01(\bR\x06assign\"\xd4\x03\n" +
 	"\bDecision\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x0e\n" +
@@ -7308,7 +7468,19 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	" \x01(\x03R\bseenTime\x12\x1d\n" +
 	"\n" +
 	"seen_count\x18\v \x01(\x04R\tseenCount\x12!\n" +
-	"\flast_version\x18\f \x01(\x04R\vlastVersion\"\x93\x01\n" +
+	"\flast_version\x18\f \x01(\x04R\vlastVersion\x12\x18\n" +
+	"\arelease\x18\r \x01(\tR\arelease\x12\x1f\n" +
+	"\vassigned_by\x18\x0e \x01(\tR\n" +
+	"assignedBy\x12#\n" +
+	"\rassigned_time\x18\x0f \x01(\x03R\fassignedTime\x12?\n" +
+	"\frelease_seen\x18\x10 \x03(\v2\x1c.spex.state.v1.ReleaseRecordR\vreleaseSeen\"\xa8\x01\n" +
+	"\rReleaseRecord\x12\x18\n" +
+	"\arelease\x18\x01 \x01(\tR\arelease\x12\x1d\n" +
+	"\n" +
+	"first_time\x18\x02 \x01(\x03R\tfirstTime\x12\x1b\n" +
+	"\tlast_time\x18\x03 \x01(\x03R\blastTime\x12\x1a\n" +
+	"\bfindings\x18\x04 \x01(\x12R\bfindings\x12%\n" +
+	"\x0efirst_happened\x18\x05 \x01(\x03R\rfirstHappened\"\x93\x01\n" +
 	"\x10MigrateInstances\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
 	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\x12\x14\n" +
@@ -7331,7 +7503,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06source\"3\n" +
 	"\x03Key\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xa2\x03\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xb9\x03\n" +
 	"\fInitInstance\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -7345,10 +7517,11 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\arefused\x18\b \x01(\tR\arefused\x12 \n" +
 	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
 	"eventClock\x12\"\n" +
-	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x1a7\n" +
+	"\fdoubt_millis\x18\xf5\x03 \x01(\rR\vdoubtMillis\x12\x15\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\x03\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -7368,7 +7541,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12\"\n" +
 	"\fdoubt_millis\x18\xf6\x03 \x01(\rR\vdoubtMillis\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xb9\x05\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\x12\x15\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xb9\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -7524,7 +7698,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"placements\x12.\n" +
 	"\x05slots\x18\b \x03(\v2\x18.spex.state.v1.SlotRangeR\x05slots\x123\n" +
 	"\bsettings\x18n \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\x12)\n" +
-	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\xcc\x01\n" +
+	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\xea\x01\n" +
 	"\bSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x120\n" +
 	"\x14request_window_nanos\x18o \x01(\x03R\x12requestWindowNanos\x12\x1e\n" +
@@ -7533,7 +7707,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"tombstones\x12#\n" +
 	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
 	"\n" +
-	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\"\xc9\x02\n" +
+	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\x12\x1c\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\"\xfa\x02\n" +
 	"\x0eChangeSettings\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x125\n" +
 	"\x14request_window_nanos\x18o \x01(\x03H\x01R\x12requestWindowNanos\x88\x01\x01\x12#\n" +
@@ -7542,12 +7717,15 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"tombstones\x88\x01\x01\x12(\n" +
 	"\rspec_versions\x18q \x01(\x04H\x03R\fspecVersions\x88\x01\x01\x12#\n" +
 	"\n" +
-	"auto_split\x18\x8a\x05 \x01(\bH\x04R\tautoSplit\x88\x01\x01B\x13\n" +
+	"auto_split\x18\x8a\x05 \x01(\bH\x04R\tautoSplit\x88\x01\x01\x12!\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tH\x05R\btraceUrl\x88\x01\x01B\x13\n" +
 	"\x11_report_retentionB\x17\n" +
 	"\x15_request_window_nanosB\r\n" +
 	"\v_tombstonesB\x10\n" +
 	"\x0e_spec_versionsB\r\n" +
-	"\v_auto_split\"A\n" +
+	"\v_auto_splitB\f\n" +
+	"\n" +
+	"_trace_url\"A\n" +
 	"\x13RetireSpecification\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\"K\n" +
 	"\tSlotRange\x12\x14\n" +
@@ -7756,7 +7934,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -7772,246 +7950,248 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*SourceMemo)(nil),             // 11: spex.state.v1.SourceMemo
 	(*MarkDeviations)(nil),         // 12: spex.state.v1.MarkDeviations
 	(*Decision)(nil),               // 13: spex.state.v1.Decision
-	(*MigrateInstances)(nil),       // 14: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 15: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 16: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 17: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 18: spex.state.v1.Payload
-	(*Key)(nil),                    // 19: spex.state.v1.Key
-	(*InitInstance)(nil),           // 20: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 21: spex.state.v1.Step
-	(*Observation)(nil),            // 22: spex.state.v1.Observation
-	(*PastPart)(nil),               // 23: spex.state.v1.PastPart
-	(*PastRow)(nil),                // 24: spex.state.v1.PastRow
-	(*EndHold)(nil),                // 25: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 26: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 27: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 28: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 29: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 30: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 31: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 32: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 33: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 34: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 35: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 36: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 37: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 38: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 39: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 40: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 41: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 42: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 43: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 44: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 45: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 46: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 47: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 48: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 49: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 50: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 51: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 52: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 53: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 54: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 55: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 56: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 57: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 58: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 59: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 60: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 61: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 62: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 63: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 64: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 65: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 66: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 67: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 68: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 69: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 70: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 71: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 72: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 73: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 74: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 75: spex.state.v1.Token
-	(*PutToken)(nil),               // 76: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 77: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 78: spex.state.v1.Change
-	(*Restore)(nil),                // 79: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 80: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 81: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 82: spex.state.v1.Backup
-	(*Note)(nil),                   // 83: spex.state.v1.Note
-	(*Erasure)(nil),                // 84: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 85: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 86: spex.state.v1.SetShards
-	(*Split)(nil),                  // 87: spex.state.v1.Split
-	nil,                            // 88: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 89: spex.state.v1.MockInstance.MetaEntry
-	(v1.Reason)(0),                 // 90: spex.types.v1.Reason
-	(*v1.Position)(nil),            // 91: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 92: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 93: spex.types.v1.Once
-	(*v1.Judgement)(nil),           // 94: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 95: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 96: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 97: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 98: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 99: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 100: spex.types.v1.Grant
+	(*ReleaseRecord)(nil),          // 14: spex.state.v1.ReleaseRecord
+	(*MigrateInstances)(nil),       // 15: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 16: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 17: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 18: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 19: spex.state.v1.Payload
+	(*Key)(nil),                    // 20: spex.state.v1.Key
+	(*InitInstance)(nil),           // 21: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 22: spex.state.v1.Step
+	(*Observation)(nil),            // 23: spex.state.v1.Observation
+	(*PastPart)(nil),               // 24: spex.state.v1.PastPart
+	(*PastRow)(nil),                // 25: spex.state.v1.PastRow
+	(*EndHold)(nil),                // 26: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 27: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 28: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 29: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 30: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 31: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 32: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 33: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 34: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 35: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 36: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 37: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 38: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 39: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 40: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 41: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 42: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 43: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 44: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 45: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 46: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 47: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 48: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 49: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 50: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 51: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 52: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 53: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 54: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 55: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 56: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 57: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 58: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 59: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 60: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 61: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 62: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 63: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 64: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 65: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 66: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 67: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 68: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 69: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 70: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 71: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 72: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 73: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 74: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 75: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 76: spex.state.v1.Token
+	(*PutToken)(nil),               // 77: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 78: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 79: spex.state.v1.Change
+	(*Restore)(nil),                // 80: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 81: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 82: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 83: spex.state.v1.Backup
+	(*Note)(nil),                   // 84: spex.state.v1.Note
+	(*Erasure)(nil),                // 85: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 86: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 87: spex.state.v1.SetShards
+	(*Split)(nil),                  // 88: spex.state.v1.Split
+	nil,                            // 89: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 90: spex.state.v1.MockInstance.MetaEntry
+	(v1.Reason)(0),                 // 91: spex.types.v1.Reason
+	(*v1.Position)(nil),            // 92: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 93: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 94: spex.types.v1.Once
+	(*v1.Judgement)(nil),           // 95: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 96: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 97: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 98: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 99: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 100: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 101: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	16,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	17,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	81,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	84,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	20,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	21,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	28,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	31,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	38,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	39,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	40,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	43,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	26,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	29,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	30,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	41,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	42,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	25,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	79,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	14,  // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	87,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	17,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	18,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	82,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	85,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	21,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	22,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	29,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	32,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	39,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	40,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	41,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	44,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	27,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	30,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	31,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	42,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	43,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	26,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	80,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	15,  // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	88,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
 	7,   // 22: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
 	6,   // 23: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
-	46,  // 24: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	53,  // 25: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	54,  // 26: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	60,  // 27: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	64,  // 28: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	65,  // 29: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	70,  // 30: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	72,  // 31: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	74,  // 32: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	67,  // 33: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	68,  // 34: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	69,  // 35: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	48,  // 36: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	49,  // 37: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	55,  // 38: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	56,  // 39: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	57,  // 40: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	58,  // 41: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	59,  // 42: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	61,  // 43: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	62,  // 44: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	71,  // 45: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	76,  // 46: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	77,  // 47: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	79,  // 48: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	80,  // 49: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	82,  // 50: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	83,  // 51: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	86,  // 52: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	87,  // 53: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	87,  // 54: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	32,  // 55: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	47,  // 24: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	54,  // 25: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	55,  // 26: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	61,  // 27: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	65,  // 28: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	66,  // 29: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	71,  // 30: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	73,  // 31: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	75,  // 32: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	68,  // 33: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	69,  // 34: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	70,  // 35: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	49,  // 36: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	50,  // 37: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	56,  // 38: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	57,  // 39: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	58,  // 40: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	59,  // 41: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	60,  // 42: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	62,  // 43: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	63,  // 44: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	72,  // 45: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	77,  // 46: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	78,  // 47: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	80,  // 48: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	81,  // 49: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	83,  // 50: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	84,  // 51: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	87,  // 52: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	88,  // 53: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	88,  // 54: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	33,  // 55: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
 	12,  // 56: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
 	5,   // 57: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
 	11,  // 58: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
 	10,  // 59: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
 	10,  // 60: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
-	21,  // 61: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
-	90,  // 62: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
+	22,  // 61: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
+	91,  // 62: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
 	8,   // 63: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
 	9,   // 64: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
 	13,  // 65: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	32,  // 66: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	15,  // 67: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	19,  // 68: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	88,  // 69: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	19,  // 70: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	22,  // 71: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 72: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	91,  // 73: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	91,  // 74: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	92,  // 75: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	23,  // 76: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	93,  // 77: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	24,  // 78: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	19,  // 79: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	19,  // 80: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	89,  // 81: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	19,  // 82: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	27,  // 83: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	94,  // 84: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	27,  // 85: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	27,  // 86: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	19,  // 87: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	95,  // 88: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	33,  // 89: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	95,  // 90: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	96,  // 91: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	34,  // 92: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	36,  // 93: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	37,  // 94: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	32,  // 95: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	18,  // 96: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	97,  // 97: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 98: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	18,  // 99: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	32,  // 100: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	97,  // 101: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 102: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	32,  // 103: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	95,  // 104: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	45,  // 105: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	98,  // 106: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	27,  // 107: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	51,  // 108: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	52,  // 109: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	50,  // 110: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	47,  // 111: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	32,  // 112: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	51,  // 113: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 114: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	18,  // 115: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	18,  // 116: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	96,  // 117: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	95,  // 118: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	95,  // 119: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	18,  // 120: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	95,  // 121: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	95,  // 122: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	95,  // 123: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	32,  // 124: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	95,  // 125: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	32,  // 126: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	95,  // 127: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	32,  // 128: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	32,  // 129: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	97,  // 130: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 131: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	18,  // 132: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	44,  // 133: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	73,  // 134: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	32,  // 135: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	32,  // 136: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	32,  // 137: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	95,  // 138: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	99,  // 139: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	100, // 140: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	75,  // 141: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 142: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	47,  // 143: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	18,  // 144: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	85,  // 145: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	14,  // 66: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
+	33,  // 67: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	16,  // 68: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	20,  // 69: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	89,  // 70: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	20,  // 71: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	23,  // 72: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 73: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	92,  // 74: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	92,  // 75: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	93,  // 76: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	24,  // 77: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	94,  // 78: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	25,  // 79: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	20,  // 80: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	20,  // 81: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	90,  // 82: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	20,  // 83: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	28,  // 84: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	95,  // 85: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	28,  // 86: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	28,  // 87: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	20,  // 88: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	96,  // 89: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	34,  // 90: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	96,  // 91: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	97,  // 92: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	35,  // 93: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	37,  // 94: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	38,  // 95: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	33,  // 96: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 97: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	98,  // 98: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 99: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 100: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	33,  // 101: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	98,  // 102: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 103: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 104: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	96,  // 105: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	46,  // 106: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	99,  // 107: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	28,  // 108: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	52,  // 109: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	53,  // 110: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	51,  // 111: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	48,  // 112: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	33,  // 113: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 114: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 115: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	19,  // 116: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	19,  // 117: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	97,  // 118: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	96,  // 119: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	96,  // 120: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	19,  // 121: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	96,  // 122: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	96,  // 123: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	96,  // 124: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	33,  // 125: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	96,  // 126: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 127: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	96,  // 128: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 129: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 130: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	98,  // 131: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 132: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 133: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	45,  // 134: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	74,  // 135: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	33,  // 136: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	33,  // 137: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 138: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	96,  // 139: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	100, // 140: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	101, // 141: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	76,  // 142: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 143: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	48,  // 144: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	19,  // 145: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	86,  // 146: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -8079,19 +8259,19 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_SetWatermarks)(nil),
 		(*Command_SetMemo)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[15].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[16].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[45].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[56].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[46].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   87,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

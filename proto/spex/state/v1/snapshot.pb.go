@@ -117,6 +117,7 @@ type Record struct {
 	//	*Record_Decision
 	//	*Record_Watermark
 	//	*Record_Memo
+	//	*Record_Impact
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -438,6 +439,15 @@ func (x *Record) GetMemo() *SourceMemo {
 	return nil
 }
 
+func (x *Record) GetImpact() *ImpactRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Impact); ok {
+			return x.Impact
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -566,6 +576,10 @@ type Record_Memo struct {
 	Memo *SourceMemo `protobuf:"bytes,941,opt,name=memo,proto3,oneof"`
 }
 
+type Record_Impact struct {
+	Impact *ImpactRecord `protobuf:"bytes,1000,opt,name=impact,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -627,6 +641,8 @@ func (*Record_Decision) isRecord_Kind() {}
 func (*Record_Watermark) isRecord_Kind() {}
 
 func (*Record_Memo) isRecord_Kind() {}
+
+func (*Record_Impact) isRecord_Kind() {}
 
 // LedgerRecord counts the reports that say the same.
 type LedgerRecord struct {
@@ -2101,11 +2117,13 @@ type InstanceRecord struct {
 	Lost        []*LostStepRecord `protobuf:"bytes,231,rep,name=lost,proto3" json:"lost,omitempty"`
 	Rules       *RuleState        `protobuf:"bytes,500,opt,name=rules,proto3" json:"rules,omitempty"`
 	// The oldest first.
-	Earlier       []*EarlierVersion `protobuf:"bytes,520,rep,name=earlier,proto3" json:"earlier,omitempty"`
-	Adopted       bool              `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
-	Positions     []*PositionRecord `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
-	Rows          *RowsRecord       `protobuf:"bytes,620,opt,name=rows,proto3" json:"rows,omitempty"`
-	Order         *OrderRecord      `protobuf:"bytes,700,opt,name=order,proto3" json:"order,omitempty"`
+	Earlier   []*EarlierVersion `protobuf:"bytes,520,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	Adopted   bool              `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	Positions []*PositionRecord `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
+	Rows      *RowsRecord       `protobuf:"bytes,620,opt,name=rows,proto3" json:"rows,omitempty"`
+	Order     *OrderRecord      `protobuf:"bytes,700,opt,name=order,proto3" json:"order,omitempty"`
+	// From feature level 10 on.
+	Involved      *Involvements `protobuf:"bytes,1000,opt,name=involved,proto3" json:"involved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2350,6 +2368,297 @@ func (x *InstanceRecord) GetOrder() *OrderRecord {
 	return nil
 }
 
+func (x *InstanceRecord) GetInvolved() *Involvements {
+	if x != nil {
+		return x.Involved
+	}
+	return nil
+}
+
+// Involvements has the deviations of an instance.
+type Involvements struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	List          []*Involvement         `protobuf:"bytes,1,rep,name=list,proto3" json:"list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Involvements) Reset() {
+	*x = Involvements{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Involvements) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Involvements) ProtoMessage() {}
+
+func (x *Involvements) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Involvements.ProtoReflect.Descriptor instead.
+func (*Involvements) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Involvements) GetList() []*Involvement {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+// Involvement has the findings of one deviation that stand against an instance.
+type Involvement struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Deviation string                 `protobuf:"bytes,1,opt,name=deviation,proto3" json:"deviation,omitempty"`
+	// The first finding and the newest ones. further counts the findings between them.
+	Charges       []*Charge `protobuf:"bytes,2,rep,name=charges,proto3" json:"charges,omitempty"`
+	Further       uint64    `protobuf:"varint,3,opt,name=further,proto3" json:"further,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Involvement) Reset() {
+	*x = Involvement{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Involvement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Involvement) ProtoMessage() {}
+
+func (x *Involvement) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Involvement.ProtoReflect.Descriptor instead.
+func (*Involvement) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Involvement) GetDeviation() string {
+	if x != nil {
+		return x.Deviation
+	}
+	return ""
+}
+
+func (x *Involvement) GetCharges() []*Charge {
+	if x != nil {
+		return x.Charges
+	}
+	return nil
+}
+
+func (x *Involvement) GetFurther() uint64 {
+	if x != nil {
+		return x.Further
+	}
+	return 0
+}
+
+// Charge is a finding of an Involvement.
+type Charge struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 0 if the finding is about no step of the history.
+	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	// Unix nanoseconds.
+	Happened int64 `protobuf:"varint,2,opt,name=happened,proto3" json:"happened,omitempty"`
+	// As in ReleaseRecord.
+	Release       string `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Charge) Reset() {
+	*x = Charge{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Charge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Charge) ProtoMessage() {}
+
+func (x *Charge) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Charge.ProtoReflect.Descriptor instead.
+func (*Charge) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Charge) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Charge) GetHappened() int64 {
+	if x != nil {
+		return x.Happened
+	}
+	return 0
+}
+
+func (x *Charge) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+// ImpactRecord has what a shard has counted for a deviation. Without a deviation, it has the releases of all steps of the
+// specification. From feature level 10 on.
+type ImpactRecord struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Deviation string                 `protobuf:"bytes,3,opt,name=deviation,proto3" json:"deviation,omitempty"`
+	Releases  []*ReleaseRecord       `protobuf:"bytes,4,rep,name=releases,proto3" json:"releases,omitempty"`
+	// The latest first_time of the releases that had to make room.
+	ForgottenThrough int64 `protobuf:"varint,5,opt,name=forgotten_through,json=forgottenThrough,proto3" json:"forgotten_through,omitempty"`
+	// The findings that were noted at their instances, less those that were withdrawn.
+	Noted int64 `protobuf:"zigzag64,6,opt,name=noted,proto3" json:"noted,omitempty"`
+	// The affected instances that are gone.
+	Pruned        uint64 `protobuf:"varint,7,opt,name=pruned,proto3" json:"pruned,omitempty"`
+	Deleted       uint64 `protobuf:"varint,8,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Erased        uint64 `protobuf:"varint,9,opt,name=erased,proto3" json:"erased,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImpactRecord) Reset() {
+	*x = ImpactRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImpactRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImpactRecord) ProtoMessage() {}
+
+func (x *ImpactRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImpactRecord.ProtoReflect.Descriptor instead.
+func (*ImpactRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ImpactRecord) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ImpactRecord) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *ImpactRecord) GetDeviation() string {
+	if x != nil {
+		return x.Deviation
+	}
+	return ""
+}
+
+func (x *ImpactRecord) GetReleases() []*ReleaseRecord {
+	if x != nil {
+		return x.Releases
+	}
+	return nil
+}
+
+func (x *ImpactRecord) GetForgottenThrough() int64 {
+	if x != nil {
+		return x.ForgottenThrough
+	}
+	return 0
+}
+
+func (x *ImpactRecord) GetNoted() int64 {
+	if x != nil {
+		return x.Noted
+	}
+	return 0
+}
+
+func (x *ImpactRecord) GetPruned() uint64 {
+	if x != nil {
+		return x.Pruned
+	}
+	return 0
+}
+
+func (x *ImpactRecord) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *ImpactRecord) GetErased() uint64 {
+	if x != nil {
+		return x.Erased
+	}
+	return 0
+}
+
 // RowsRecord is what an instance remembers about the rows of a database. Its lists of actions are sorted.
 type RowsRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2375,7 +2684,7 @@ type RowsRecord struct {
 
 func (x *RowsRecord) Reset() {
 	*x = RowsRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2696,7 @@ func (x *RowsRecord) String() string {
 func (*RowsRecord) ProtoMessage() {}
 
 func (x *RowsRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2709,7 @@ func (x *RowsRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowsRecord.ProtoReflect.Descriptor instead.
 func (*RowsRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RowsRecord) GetKeys() []uint64 {
@@ -2489,7 +2798,7 @@ type PositionRecord struct {
 
 func (x *PositionRecord) Reset() {
 	*x = PositionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2810,7 @@ func (x *PositionRecord) String() string {
 func (*PositionRecord) ProtoMessage() {}
 
 func (x *PositionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2823,7 @@ func (x *PositionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
 func (*PositionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PositionRecord) GetPosition() *v1.Position {
@@ -2576,7 +2885,7 @@ type ReadRecord struct {
 
 func (x *ReadRecord) Reset() {
 	*x = ReadRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2897,7 @@ func (x *ReadRecord) String() string {
 func (*ReadRecord) ProtoMessage() {}
 
 func (x *ReadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2910,7 @@ func (x *ReadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecord.ProtoReflect.Descriptor instead.
 func (*ReadRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadRecord) GetMapping() uint32 {
@@ -2681,7 +2990,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +3002,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +3015,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -2746,7 +3055,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +3067,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +3080,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -2841,7 +3150,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +3162,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +3175,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2982,7 +3291,7 @@ type DeadlineDoubt struct {
 
 func (x *DeadlineDoubt) Reset() {
 	*x = DeadlineDoubt{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3303,7 @@ func (x *DeadlineDoubt) String() string {
 func (*DeadlineDoubt) ProtoMessage() {}
 
 func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3316,7 @@ func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlineDoubt.ProtoReflect.Descriptor instead.
 func (*DeadlineDoubt) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeadlineDoubt) GetRule() uint32 {
@@ -3075,7 +3384,7 @@ type PartialTotals struct {
 
 func (x *PartialTotals) Reset() {
 	*x = PartialTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3396,7 @@ func (x *PartialTotals) String() string {
 func (*PartialTotals) ProtoMessage() {}
 
 func (x *PartialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3409,7 @@ func (x *PartialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
 func (*PartialTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PartialTotals) GetActions() []*ActionTotals {
@@ -3146,7 +3455,7 @@ type ActionTotals struct {
 
 func (x *ActionTotals) Reset() {
 	*x = ActionTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3467,7 @@ func (x *ActionTotals) String() string {
 func (*ActionTotals) ProtoMessage() {}
 
 func (x *ActionTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3480,7 @@ func (x *ActionTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
 func (*ActionTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ActionTotals) GetAction() string {
@@ -3236,7 +3545,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3248,7 +3557,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3261,7 +3570,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -3382,7 +3691,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3703,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3716,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -3457,7 +3766,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3778,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3791,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -3555,7 +3864,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3876,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3889,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -3666,15 +3975,17 @@ type StepRecord struct {
 	Source   uint32 `protobuf:"fixed32,701,opt,name=source,proto3" json:"source,omitempty"`
 	Database uint32 `protobuf:"varint,702,opt,name=database,proto3" json:"database,omitempty"`
 	// The place of the step in the order in which the steps happened, less its sequence number.
-	Shift         int32         `protobuf:"zigzag32,703,opt,name=shift,proto3" json:"shift,omitempty"`
-	Rare          *RareEvidence `protobuf:"bytes,704,opt,name=rare,proto3" json:"rare,omitempty"`
+	Shift int32         `protobuf:"zigzag32,703,opt,name=shift,proto3" json:"shift,omitempty"`
+	Rare  *RareEvidence `protobuf:"bytes,704,opt,name=rare,proto3" json:"rare,omitempty"`
+	// As provenance.Stamp encodes it.
+	Stamp         string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3997,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +4010,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -3807,6 +4118,13 @@ func (x *StepRecord) GetRare() *RareEvidence {
 	return nil
 }
 
+func (x *StepRecord) GetStamp() string {
+	if x != nil {
+		return x.Stamp
+	}
+	return ""
+}
+
 // RareEvidence has what only some steps need to be judged again. Times are unix nanoseconds.
 type RareEvidence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3842,7 +4160,7 @@ type RareEvidence struct {
 
 func (x *RareEvidence) Reset() {
 	*x = RareEvidence{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +4172,7 @@ func (x *RareEvidence) String() string {
 func (*RareEvidence) ProtoMessage() {}
 
 func (x *RareEvidence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +4185,7 @@ func (x *RareEvidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RareEvidence.ProtoReflect.Descriptor instead.
 func (*RareEvidence) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RareEvidence) GetCommitTime() int64 {
@@ -3997,7 +4315,7 @@ type OrderRecord struct {
 
 func (x *OrderRecord) Reset() {
 	*x = OrderRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4327,7 @@ func (x *OrderRecord) String() string {
 func (*OrderRecord) ProtoMessage() {}
 
 func (x *OrderRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4340,7 @@ func (x *OrderRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
 func (*OrderRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *OrderRecord) GetBehind() uint64 {
@@ -4068,7 +4386,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4080,7 +4398,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4093,7 +4411,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -4182,7 +4500,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4194,7 +4512,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4207,7 +4525,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -4239,7 +4557,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4569,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4582,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -4360,7 +4678,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4372,7 +4690,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4385,7 +4703,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -4416,7 +4734,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4428,7 +4746,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4441,7 +4759,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -4518,7 +4836,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4848,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4861,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -4574,7 +4892,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4904,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4917,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -4673,7 +4991,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +5003,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +5016,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -4872,7 +5190,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4884,7 +5202,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +5215,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -4966,7 +5284,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4978,7 +5296,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4991,7 +5309,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -5109,7 +5427,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5439,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5452,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -5212,7 +5530,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5224,7 +5542,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5237,7 +5555,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -5335,7 +5653,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5347,7 +5665,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5360,7 +5678,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -5389,7 +5707,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5401,7 +5719,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5414,7 +5732,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -5443,7 +5761,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5455,7 +5773,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5468,7 +5786,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -5497,7 +5815,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5827,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5840,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -5543,7 +5861,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\x8a\x0e\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xc2\x0e\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -5578,7 +5896,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06ledger\x18\x84\a \x01(\v2\x1b.spex.state.v1.LedgerRecordH\x00R\x06ledger\x126\n" +
 	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecision\x129\n" +
 	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermark\x120\n" +
-	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memoB\x06\n" +
+	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memo\x126\n" +
+	"\x06impact\x18\xe8\a \x01(\v2\x1b.spex.state.v1.ImpactRecordH\x00R\x06impactB\x06\n" +
 	"\x04kind\"\xe9\x04\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
@@ -5740,7 +6059,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\twithdrawn\x18\b \x01(\x04R\twithdrawn\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x90\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xca\t\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -5776,7 +6095,28 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
 	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\x12.\n" +
 	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\x121\n" +
-	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\"\x91\x02\n" +
+	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\x128\n" +
+	"\binvolved\x18\xe8\a \x01(\v2\x1b.spex.state.v1.InvolvementsR\binvolved\">\n" +
+	"\fInvolvements\x12.\n" +
+	"\x04list\x18\x01 \x03(\v2\x1a.spex.state.v1.InvolvementR\x04list\"v\n" +
+	"\vInvolvement\x12\x1c\n" +
+	"\tdeviation\x18\x01 \x01(\tR\tdeviation\x12/\n" +
+	"\acharges\x18\x02 \x03(\v2\x15.spex.state.v1.ChargeR\acharges\x12\x18\n" +
+	"\afurther\x18\x03 \x01(\x04R\afurther\"P\n" +
+	"\x06Charge\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1a\n" +
+	"\bhappened\x18\x02 \x01(\x03R\bhappened\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\"\xa5\x02\n" +
+	"\fImpactRecord\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x1c\n" +
+	"\tdeviation\x18\x03 \x01(\tR\tdeviation\x128\n" +
+	"\breleases\x18\x04 \x03(\v2\x1c.spex.state.v1.ReleaseRecordR\breleases\x12+\n" +
+	"\x11forgotten_through\x18\x05 \x01(\x03R\x10forgottenThrough\x12\x14\n" +
+	"\x05noted\x18\x06 \x01(\x12R\x05noted\x12\x16\n" +
+	"\x06pruned\x18\a \x01(\x04R\x06pruned\x12\x18\n" +
+	"\adeleted\x18\b \x01(\x04R\adeleted\x12\x16\n" +
+	"\x06erased\x18\t \x01(\x04R\x06erased\"\x91\x02\n" +
 	"\n" +
 	"RowsRecord\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\x06R\x04keys\x12\x1b\n" +
@@ -5907,7 +6247,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\flast_actions\x18\x06 \x03(\tR\vlastActions\x12\x18\n" +
 	"\aactions\x18\a \x01(\x04R\aactions\x12\x1a\n" +
 	"\banywhere\x18\b \x01(\bR\banywhere\x12&\n" +
-	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xc6\x04\n" +
+	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xdd\x04\n" +
 	"\n" +
 	"StepRecord\x129\n" +
 	"\n" +
@@ -5927,7 +6267,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06source\x18\xbd\x05 \x01(\aR\x06source\x12\x1b\n" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
-	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\"\xc1\x04\n" +
+	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xc1\x04\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -6115,7 +6456,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -6132,81 +6473,86 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Tally)(nil),               // 12: spex.state.v1.Tally
 	(*MetaEntry)(nil),           // 13: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 14: spex.state.v1.InstanceRecord
-	(*RowsRecord)(nil),          // 15: spex.state.v1.RowsRecord
-	(*PositionRecord)(nil),      // 16: spex.state.v1.PositionRecord
-	(*ReadRecord)(nil),          // 17: spex.state.v1.ReadRecord
-	(*SourceRecord)(nil),        // 18: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 19: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 20: spex.state.v1.RuleState
-	(*DeadlineDoubt)(nil),       // 21: spex.state.v1.DeadlineDoubt
-	(*PartialTotals)(nil),       // 22: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),        // 23: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),        // 24: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),    // 25: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),      // 26: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 27: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 28: spex.state.v1.StepRecord
-	(*RareEvidence)(nil),        // 29: spex.state.v1.RareEvidence
-	(*OrderRecord)(nil),         // 30: spex.state.v1.OrderRecord
-	(*SavedState)(nil),          // 31: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),       // 32: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 33: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 34: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 35: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 36: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 37: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 38: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 39: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 40: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 41: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 42: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 43: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 44: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 45: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 46: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 47: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 48: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 49: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 50: spex.state.v1.Token
-	(*Change)(nil),              // 51: spex.state.v1.Change
-	(*Note)(nil),                // 52: spex.state.v1.Note
-	(*Decision)(nil),            // 53: spex.state.v1.Decision
-	(*Watermark)(nil),           // 54: spex.state.v1.Watermark
-	(*SourceMemo)(nil),          // 55: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),             // 56: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 57: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 58: spex.types.v1.Transition
-	(*RunCount)(nil),            // 59: spex.state.v1.RunCount
-	(*Restore)(nil),             // 60: spex.state.v1.Restore
-	(*Split)(nil),               // 61: spex.state.v1.Split
-	(*SlotRange)(nil),           // 62: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 63: spex.state.v1.Settings
-	(*Backup)(nil),              // 64: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 65: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 66: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 67: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 68: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 69: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 70: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 71: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 72: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 73: spex.types.v1.Consequences
-	(*Key)(nil),                 // 74: spex.state.v1.Key
-	(*v1.Position)(nil),         // 75: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 76: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 77: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),          // 78: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),          // 79: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 80: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 81: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 82: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 83: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 84: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 85: spex.types.v1.Effect
-	(*Step)(nil),                // 86: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 87: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 88: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 89: spex.state.v1.Erasure
+	(*Involvements)(nil),        // 15: spex.state.v1.Involvements
+	(*Involvement)(nil),         // 16: spex.state.v1.Involvement
+	(*Charge)(nil),              // 17: spex.state.v1.Charge
+	(*ImpactRecord)(nil),        // 18: spex.state.v1.ImpactRecord
+	(*RowsRecord)(nil),          // 19: spex.state.v1.RowsRecord
+	(*PositionRecord)(nil),      // 20: spex.state.v1.PositionRecord
+	(*ReadRecord)(nil),          // 21: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),        // 22: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 23: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 24: spex.state.v1.RuleState
+	(*DeadlineDoubt)(nil),       // 25: spex.state.v1.DeadlineDoubt
+	(*PartialTotals)(nil),       // 26: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),        // 27: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),        // 28: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),    // 29: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),      // 30: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 31: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 32: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),        // 33: spex.state.v1.RareEvidence
+	(*OrderRecord)(nil),         // 34: spex.state.v1.OrderRecord
+	(*SavedState)(nil),          // 35: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),       // 36: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 37: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 38: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 39: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 40: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 41: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 42: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 43: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 44: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 45: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 46: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 47: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 48: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 49: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 50: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 51: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 52: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 53: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 54: spex.state.v1.Token
+	(*Change)(nil),              // 55: spex.state.v1.Change
+	(*Note)(nil),                // 56: spex.state.v1.Note
+	(*Decision)(nil),            // 57: spex.state.v1.Decision
+	(*Watermark)(nil),           // 58: spex.state.v1.Watermark
+	(*SourceMemo)(nil),          // 59: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),             // 60: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 61: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 62: spex.types.v1.Transition
+	(*RunCount)(nil),            // 63: spex.state.v1.RunCount
+	(*Restore)(nil),             // 64: spex.state.v1.Restore
+	(*Split)(nil),               // 65: spex.state.v1.Split
+	(*SlotRange)(nil),           // 66: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 67: spex.state.v1.Settings
+	(*Backup)(nil),              // 68: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 69: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 70: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 71: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 72: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 73: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 74: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 75: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 76: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 77: spex.types.v1.Consequences
+	(*Key)(nil),                 // 78: spex.state.v1.Key
+	(*ReleaseRecord)(nil),       // 79: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),         // 80: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 81: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 82: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),          // 83: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),          // 84: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 85: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 86: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 87: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 88: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 89: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 90: spex.types.v1.Effect
+	(*Step)(nil),                // 91: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 92: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 93: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 94: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -6216,141 +6562,146 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	32,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	34,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	35,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	47,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	38,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	48,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	49,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	39,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	40,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	41,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	42,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	43,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	36,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	38,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	39,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	51,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	42,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	52,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	53,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	43,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	44,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	45,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	46,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	47,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	36,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	50,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	51,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	52,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	45,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	46,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	18,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	40,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	54,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	55,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	56,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	49,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	50,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	53,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	54,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	55,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
-	56,  // 31: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	57,  // 32: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	58,  // 33: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	38,  // 34: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	38,  // 35: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	59,  // 36: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	60,  // 37: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	61,  // 38: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	61,  // 39: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	61,  // 40: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	62,  // 41: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	63,  // 42: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	60,  // 43: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	64,  // 44: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	61,  // 45: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	61,  // 46: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	56,  // 47: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 48: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	66,  // 49: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	67,  // 50: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 51: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	68,  // 52: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 53: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	69,  // 54: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	58,  // 55: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	70,  // 56: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	71,  // 57: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	71,  // 58: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	72,  // 59: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	27,  // 60: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	73,  // 61: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 62: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	71,  // 63: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	12,  // 64: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	58,  // 65: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	74,  // 66: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	56,  // 67: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 68: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	27,  // 69: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	26,  // 70: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	20,  // 71: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	19,  // 72: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	16,  // 73: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	15,  // 74: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	30,  // 75: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	75,  // 76: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	17,  // 77: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	16,  // 78: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	27,  // 79: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	58,  // 80: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	76,  // 81: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	24,  // 82: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	22,  // 83: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	21,  // 84: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	24,  // 85: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	23,  // 86: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	77,  // 87: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	25,  // 88: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	78,  // 89: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	58,  // 90: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	79,  // 91: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	80,  // 92: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	58,  // 93: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	70,  // 94: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	81,  // 95: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	82,  // 96: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	83,  // 97: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	84,  // 98: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	29,  // 99: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	58,  // 100: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	31,  // 101: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	20,  // 102: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	27,  // 103: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	28,  // 104: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	70,  // 105: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	85,  // 106: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	33,  // 107: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	71,  // 108: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	56,  // 109: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	58,  // 110: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	27,  // 111: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	74,  // 112: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	37,  // 113: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	86,  // 114: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	56,  // 115: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 116: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	58,  // 117: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	81,  // 118: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	57,  // 119: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	66,  // 120: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	27,  // 121: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	72,  // 122: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	82,  // 123: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	26,  // 124: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	83,  // 125: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	56,  // 126: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 127: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	56,  // 128: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	66,  // 129: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	58,  // 130: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	87,  // 131: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	58,  // 132: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	88,  // 133: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 134: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	56,  // 135: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	89,  // 136: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	137, // [137:137] is the sub-list for method output_type
-	137, // [137:137] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	57,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	58,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	59,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
+	60,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	61,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	62,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	42,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	42,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	63,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	64,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	65,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	65,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	65,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	66,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	67,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	64,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	68,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	65,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	65,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	60,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	70,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	71,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	72,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	73,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	62,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	74,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	75,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	75,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	76,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	31,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	77,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	75,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	62,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	78,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	60,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	31,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	30,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	34,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	16,  // 78: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	17,  // 79: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	79,  // 80: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	80,  // 81: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	21,  // 82: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	20,  // 83: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	31,  // 84: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	62,  // 85: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	81,  // 86: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	28,  // 87: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	26,  // 88: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	25,  // 89: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	28,  // 90: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	27,  // 91: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	82,  // 92: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	29,  // 93: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	83,  // 94: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	62,  // 95: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	84,  // 96: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	85,  // 97: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	62,  // 98: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	74,  // 99: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	86,  // 100: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	87,  // 101: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	88,  // 102: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	89,  // 103: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	33,  // 104: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	62,  // 105: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	35,  // 106: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	24,  // 107: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	31,  // 108: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	32,  // 109: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	74,  // 110: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	90,  // 111: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	37,  // 112: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	75,  // 113: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	60,  // 114: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	62,  // 115: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	31,  // 116: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	78,  // 117: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	41,  // 118: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	91,  // 119: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	60,  // 120: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 121: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	62,  // 122: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	86,  // 123: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	61,  // 124: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	70,  // 125: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	31,  // 126: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	76,  // 127: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	87,  // 128: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	30,  // 129: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	88,  // 130: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	60,  // 131: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 132: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	60,  // 133: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	70,  // 134: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	62,  // 135: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	92,  // 136: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	62,  // 137: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	93,  // 138: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 139: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	60,  // 140: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	94,  // 141: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	142, // [142:142] is the sub-list for method output_type
+	142, // [142:142] is the sub-list for method input_type
+	142, // [142:142] is the sub-list for extension type_name
+	142, // [142:142] is the sub-list for extension extendee
+	0,   // [0:142] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -6391,6 +6742,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Decision)(nil),
 		(*Record_Watermark)(nil),
 		(*Record_Memo)(nil),
+		(*Record_Impact)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -6398,7 +6750,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   46,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

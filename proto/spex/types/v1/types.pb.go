@@ -2853,6 +2853,125 @@ func (x *Origin) GetDeviates() bool {
 	return false
 }
 
+// Sender is the program that took a step. Each field is optional. Spex keeps the first 128 bytes of each, and replaces control characters.
+type Sender struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// OpenTelemetry's service.name.
+	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// OpenTelemetry's service.version.
+	Release string `protobuf:"bytes,2,opt,name=release,proto3" json:"release,omitempty"`
+	// OpenTelemetry's service.instance.id, or the name of the pod or the host.
+	Replica       string `protobuf:"bytes,3,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sender) Reset() {
+	*x = Sender{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sender) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sender) ProtoMessage() {}
+
+func (x *Sender) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sender.ProtoReflect.Descriptor instead.
+func (*Sender) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Sender) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *Sender) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
+func (x *Sender) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+// Transaction is the transaction of a database in which a step happened.
+type Transaction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Spex keeps the first 128 bytes.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// What the transaction changed, such as "orders: 1 update; payments: 2 inserts". Spex keeps the first 256 bytes.
+	Changes       string `protobuf:"bytes,2,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transaction) Reset() {
+	*x = Transaction{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transaction) ProtoMessage() {}
+
+func (x *Transaction) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
+func (*Transaction) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Transaction) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Transaction) GetChanges() string {
+	if x != nil {
+		return x.Changes
+	}
+	return ""
+}
+
 // Consequences counts the forbidden steps whose origin is one deviation.
 type Consequences struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2865,7 +2984,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +2996,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3009,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -2925,7 +3044,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3056,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3069,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Position) GetSource() string {
@@ -3026,7 +3145,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3157,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3170,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3182,7 +3301,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3313,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3326,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3258,7 +3377,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3389,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3402,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Past) GetActions() []string {
@@ -3337,7 +3456,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3468,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3481,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3410,7 +3529,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3541,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3554,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3486,7 +3605,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3617,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3630,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3572,7 +3691,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3703,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3716,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3663,7 +3782,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3794,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3807,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3761,7 +3880,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3892,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3905,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3836,7 +3955,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +3967,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +3980,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -3899,7 +4018,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +4030,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +4043,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Grant) GetRole() Role {
@@ -3972,7 +4091,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4103,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4116,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4210,7 +4329,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"transition\x18\x02 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
 	"transition\x12\x1a\n" +
-	"\bdeviates\x18\x03 \x01(\bR\bdeviates\"[\n" +
+	"\bdeviates\x18\x03 \x01(\bR\bdeviates\"V\n" +
+	"\x06Sender\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
+	"\arelease\x18\x02 \x01(\tR\arelease\x12\x18\n" +
+	"\areplica\x18\x03 \x01(\tR\areplica\"7\n" +
+	"\vTransaction\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\achanges\x18\x02 \x01(\tR\achanges\"[\n" +
 	"\fConsequences\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x125\n" +
 	"\bexamples\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\bexamples\"f\n" +
@@ -4509,7 +4635,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4545,23 +4671,25 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*SpecificationPart)(nil),     // 31: spex.types.v1.SpecificationPart
 	(*Judgement)(nil),             // 32: spex.types.v1.Judgement
 	(*Origin)(nil),                // 33: spex.types.v1.Origin
-	(*Consequences)(nil),          // 34: spex.types.v1.Consequences
-	(*Position)(nil),              // 35: spex.types.v1.Position
-	(*Reading)(nil),               // 36: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 37: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 38: spex.types.v1.Past
-	(*PastStep)(nil),              // 39: spex.types.v1.PastStep
-	(*Once)(nil),                  // 40: spex.types.v1.Once
-	(*RunViolation)(nil),          // 41: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 42: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 43: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 44: spex.types.v1.Space
-	(*Memory)(nil),                // 45: spex.types.v1.Memory
-	(*Grant)(nil),                 // 46: spex.types.v1.Grant
-	(*Notifications)(nil),         // 47: spex.types.v1.Notifications
-	nil,                           // 48: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 49: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
+	(*Sender)(nil),                // 34: spex.types.v1.Sender
+	(*Transaction)(nil),           // 35: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 36: spex.types.v1.Consequences
+	(*Position)(nil),              // 37: spex.types.v1.Position
+	(*Reading)(nil),               // 38: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 39: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 40: spex.types.v1.Past
+	(*PastStep)(nil),              // 41: spex.types.v1.PastStep
+	(*Once)(nil),                  // 42: spex.types.v1.Once
+	(*RunViolation)(nil),          // 43: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 44: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 45: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 46: spex.types.v1.Space
+	(*Memory)(nil),                // 47: spex.types.v1.Memory
+	(*Grant)(nil),                 // 48: spex.types.v1.Grant
+	(*Notifications)(nil),         // 49: spex.types.v1.Notifications
+	nil,                           // 50: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 51: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -4571,42 +4699,42 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	49, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	49, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	51, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	51, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	49, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	51, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	31, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	24, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	26, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	25, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	23, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	49, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	51, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	7,  // 20: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	49, // 21: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	51, // 21: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	27, // 22: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 23: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	2,  // 24: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	49, // 25: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	50, // 26: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	51, // 25: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	52, // 26: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 27: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 28: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	50, // 29: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	52, // 29: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
 	19, // 30: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	50, // 31: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	50, // 32: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	52, // 31: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	52, // 32: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	19, // 33: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	23, // 34: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 35: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 36: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
 	19, // 37: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	19, // 38: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	35, // 39: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	39, // 40: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	48, // 41: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	50, // 42: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	37, // 39: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	41, // 40: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	50, // 41: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	52, // 42: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
 	13, // 43: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
 	0,  // 44: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
 	19, // 45: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
@@ -4614,9 +4742,9 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	15, // 47: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
 	16, // 48: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
 	17, // 49: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	50, // 50: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	50, // 51: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	50, // 52: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	52, // 50: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	52, // 51: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	52, // 52: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
 	53, // [53:53] is the sub-list for method output_type
 	53, // [53:53] is the sub-list for method input_type
 	53, // [53:53] is the sub-list for extension type_name
@@ -4635,7 +4763,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      19,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
