@@ -2,6 +2,7 @@ package api
 
 import (
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -14,7 +15,7 @@ func InitCommand(r *spexv1.InitInstanceRequest, version uint64, refused string) 
 	return &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: &statev1.InitInstance{
 		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Spec: r.GetSpec(), SpecVersion: version, Refused: refused,
 		InitialState: r.GetInitialState(), Meta: r.GetMeta(), RequestId: r.GetRequestId(), EventTime: UnixNanos(r.GetEventTime()), EventClock: r.GetEventClock(),
-		DoubtMillis: r.GetDoubtMillis(),
+		DoubtMillis: r.GetDoubtMillis(), Stamp: string(provenance.Of(r.GetSender(), r.GetTraceId(), nil)),
 	}}}
 }
 

@@ -30,6 +30,11 @@ func checkKnown(what string, m proto.Message) error {
 // checkKnownStep is checkKnown for a step. Every step passes here, so it looks at the messages of a step
 // directly. TestUnknownFieldsAtAnyDepth fails if the schema has one more.
 func checkKnownStep(r *spexv1.TransitionRequest) error {
+	senderIsKnown := r.Sender == nil || len(r.Sender.ProtoReflect().GetUnknown()) == 0
+	transactionIsKnown := r.Transaction == nil || len(r.Transaction.ProtoReflect().GetUnknown()) == 0
+	if !senderIsKnown || !transactionIsKnown {
+		return checkKnown("the step", r)
+	}
 	if len(r.ProtoReflect().GetUnknown()) == 0 && r.QuietUntil == nil && (r.Position == nil || len(r.Position.ProtoReflect().GetUnknown()) == 0) &&
 		(r.Reading == nil || len(r.Reading.ProtoReflect().GetUnknown()) == 0) && (r.EventTime == nil || len(r.EventTime.ProtoReflect().GetUnknown()) == 0) &&
 		(r.Once == nil || len(r.Once.ProtoReflect().GetUnknown()) == 0) && (r.Past == nil || pastIsKnown(r.Past)) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -27,13 +28,16 @@ func needsRules(c fsm.Cluster, what string) error {
 }
 
 // CheckClock refuses an instance with an event clock if the feature level of the cluster is too low. Like CheckStep, it clears
-// doubt_millis below feature.Order.
+// the fields that older nodes would refuse.
 func CheckClock(c fsm.Cluster, r *spexv1.InitInstanceRequest) error {
 	if r.GetEventClock() && c.FeatureLevel < fsm.LevelRules {
 		return needsRules(c, "the request has event_clock")
 	}
 	if c.FeatureLevel < feature.Order {
 		r.DoubtMillis = 0
+	}
+	if c.FeatureLevel < feature.Senders {
+		protocol.DropProvenance(r)
 	}
 	return nil
 }

@@ -15,14 +15,15 @@ func ClusterSettings(s fsm.Settings) *spexv1.ClusterSettings {
 	s = s.WithDefaults()
 	return &spexv1.ClusterSettings{
 		ReportRetention: s.ReportRetention, RequestWindow: durationpb.New(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
-		AutoSplit: s.AutoSplit,
+		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL,
 	}
 }
 
 // CheckSettings checks a request for a change of settings: it must change
 // something, and everything must be within its bounds.
 func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
-	if req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil && req.AutoSplit == nil {
+	noRetention := req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil
+	if noRetention && req.AutoSplit == nil && req.TraceUrl == nil {
 		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no setting is given: name one, such as request_window")
 	}
 	if req.RequestWindow != nil {
@@ -32,6 +33,7 @@ func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 	}
 	s := fsm.Settings{
 		ReportRetention: req.GetReportRetention(), RequestWindow: req.GetRequestWindow().AsDuration(), Tombstones: req.GetTombstones(), SpecVersions: req.GetSpecVersions(),
+		TraceURL: req.GetTraceUrl(),
 	}
 	if err := s.Check(); err != nil {
 		return err
@@ -41,7 +43,7 @@ func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 
 // ChangeSettings returns the command for a request that CheckSettings accepts.
 func ChangeSettings(req *spexv1.ChangeSettingsRequest) *statev1.ChangeSettings {
-	c := &statev1.ChangeSettings{ReportRetention: req.ReportRetention, Tombstones: req.Tombstones, SpecVersions: req.SpecVersions, AutoSplit: req.AutoSplit}
+	c := &statev1.ChangeSettings{ReportRetention: req.ReportRetention, Tombstones: req.Tombstones, SpecVersions: req.SpecVersions, AutoSplit: req.AutoSplit, TraceUrl: req.TraceUrl}
 	if req.RequestWindow != nil {
 		nanos := int64(req.RequestWindow.AsDuration())
 		c.RequestWindowNanos = &nanos

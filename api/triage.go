@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -22,7 +23,17 @@ func CheckMark(r *spexv1.MarkDeviationsRequest) error {
 		c.add(Malformed("ids", "is empty", "name one deviation or more"))
 	}
 	c.deviationIDs(r.Ids)
-	c.oneOf("state", []string{r.State}, []string{triage.Open, triage.Known, triage.Fixed})
+	if !r.Assign {
+		c.oneOf("state", []string{r.State}, []string{triage.Open, triage.Known, triage.Fixed})
+	} else if r.State != "" || r.Note != "" {
+		c.add(Malformed("assign", "is set together with a state or a note", "send only the owner, or leave out assign"))
+	}
+	if r.Release != "" {
+		c.remark("release", r.Release, provenance.MaxName, "name the release as its steps do")
+	}
+	if r.Release != "" && r.State != triage.Fixed {
+		c.add(Malformed("release", "is set", "leave it out: only a fixed deviation has a release"))
+	}
 	if r.State == triage.Known || r.Owner != "" {
 		c.remark("owner", r.Owner, MaxOwnerBytes, "name a person or a team that answers for a known deviation")
 	}
@@ -57,9 +68,13 @@ func (c *checks) deviationIDs(ids []string) {
 		c.add(OverLimit("ids", fmt.Sprintf("are %d, the limit is %d", len(ids), MaxDeviationIDs), "send several requests"))
 	}
 	for _, id := range ids {
-		if !triage.IsID(id) {
-			c.add(Malformed("ids", fmt.Sprintf("has %.40q", id), "use the ten hexadecimal digits that 'spex deviations' shows"))
-		}
+		c.deviationID("ids", id)
+	}
+}
+
+func (c *checks) deviationID(field, id string) {
+	if !triage.IsID(id) {
+		c.add(Malformed(field, fmt.Sprintf("has %.40q", id), "use the ten hexadecimal digits that 'spex deviations' shows"))
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
+	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/settle"
@@ -36,6 +37,8 @@ type content struct {
 	// ledger adds up those of the shards, and decisions has the states of deviations, and the watermarks and memos of sources.
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
+	// impact adds up the books of the shards.
+	impact impact.Book
 	// oldLedger has the reports of the shards that had no ledger yet.
 	oldLedger ledger.Ledger
 	// unsettled has the only reports that are restored.
@@ -57,7 +60,7 @@ type content struct {
 func newContent() *content {
 	return &content{
 		restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
-		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(),
+		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(), impact: impact.NewBook(),
 	}
 }
 
@@ -263,6 +266,8 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		if b.old {
 			b.oldLedger.TakeOld(kind.Report)
 		}
+	case *statev1.Record_Impact:
+		b.impact.Add(kind.Impact)
 	case *statev1.Record_Ledger:
 		b.ledger.Add(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_ErasedRequests:

@@ -14,10 +14,12 @@ import (
 // logTimes has, for each message, the fields that hold a time of the log in Unix nanoseconds. Event times and the expiries that
 // people have chosen are not among them.
 var logTimes = map[protoreflect.Name][]protoreflect.Name{
+	"Charge":            {"happened"},
 	"DeadlineDoubt":     {"since"},
-	"Decision":          {"time", "seen_time"},
+	"Decision":          {"time", "seen_time", "assigned_time"},
 	"Deviation":         {"time_unix_nano"},
 	"DeviationRecord":   {"first_time", "last_time", "last_stored_time", "consequence_happened"},
+	"ImpactRecord":      {"forgotten_through"},
 	"InstanceRecord":    {"created_at", "deleted_at"},
 	"LedgerRecord":      {"last_time", "earlier_happened"},
 	"LostStepRecord":    {"time", "lost_time"},
@@ -25,6 +27,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"OverflowRecord":    {"last_stored_time"},
 	"PositionRecord":    {"time"},
 	"RareEvidence":      {"entered", "progressed", "revised_time"},
+	"ReleaseRecord":     {"first_time", "last_time", "first_happened"},
 	"ReportRecord":      {"time", "step_time"},
 	"ReviewRecord":      {"time"},
 	"SeenRecord":        {"at"},

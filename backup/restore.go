@@ -359,6 +359,12 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 			return err
 		}
 	}
+	for rec := range r.content.impact.Pinned() {
+		to := r.of(&statev1.Key{Namespace: rec.Namespace, Id: rec.Spec})
+		if err := to.add(ctx, []*statev1.Record{{Kind: &statev1.Record_Impact{Impact: rec}}}); err != nil {
+			return err
+		}
+	}
 	for _, report := range r.content.unsettled.standing() {
 		to := r.of(report.GetStep().GetKey()) // its withdrawal would come on this shard
 		rec := &statev1.Record{Kind: &statev1.Record_Report{Report: report}}

@@ -148,13 +148,13 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 func (c *Client) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := c.requests().stamped().init(spec, id, opts)
 	c.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)
-	return c.async.add(ctx, ic)
+	return c.async.add(ctx, c.stamp(ctx, ic))
 }
 
 // TransitionAsync queues a Transition and returns without waiting for the answer; see InitAsync.
 func (c *Client) TransitionAsync(ctx context.Context, id, action, state string, opts ...StepOption) error {
 	sc := c.requests().stamped().step(id, action, state, opts)
-	return c.async.add(ctx, sc)
+	return c.async.add(ctx, c.stamp(ctx, sc))
 }
 
 // Flush waits until every asynchronous call that was queued before Flush has its answer. It does

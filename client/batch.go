@@ -14,9 +14,10 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// prepare returns a copy of a step with the namespace and request id filled in.
-func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
+// prepare returns a copy of a step with the namespace, request id, sender and trace filled in.
+func (c *Client) prepare(ctx context.Context, r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
 	out := proto.CloneOf(r)
+	c.stamp(ctx, stepCall{step: out})
 	if out.Namespace == "" {
 		out.Namespace = c.opts.Namespace
 	}
@@ -56,7 +57,7 @@ func (c *Client) TransitionBatch(ctx context.Context, steps []*spexv1.Transition
 		find = func(in instanceKey) *callLink { return c.links.find(ctx, in) }
 	}
 	var flights []*flight
-	for i, p := range c.divide(steps, find) {
+	for i, p := range c.divide(ctx, steps, find) {
 		f := c.newFlight(ctx, methodBatch, &p.req, &p.resp, p.link)
 		p.results, f.part, f.uncounted, f.ended = results, p, i > 0, make(chan error, 1)
 		f.start()
@@ -95,10 +96,10 @@ type batchStep struct {
 
 // divide prepares the steps of a batch, and divides them by their links. All steps of an instance are in one part,
 // which keeps their order, even if the leader changes meanwhile.
-func (c *Client) divide(steps []*spexv1.TransitionRequest, find func(instanceKey) *callLink) (parts []*batchPart) {
+func (c *Client) divide(ctx context.Context, steps []*spexv1.TransitionRequest, find func(instanceKey) *callLink) (parts []*batchPart) {
 	of := make(map[instanceKey]*batchPart, len(steps))
 	for i, s := range steps {
-		s = c.prepare(s)
+		s = c.prepare(ctx, s)
 		key := keyOf(s)
 		p := of[key]
 		if p == nil {

@@ -38,6 +38,7 @@ type Client struct {
 	home  home
 	links callLinks
 	clock *ownClock
+	older olderServer
 
 	// endings has empty channels for flight.ended.
 	endings sync.Pool
@@ -92,6 +93,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c.links = callLinks{c: c, byAddress: map[string]*linkSlot{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}
+	c.stamper = newStamper(opts.Sender, opts.TraceID)
 	c.clock = newOwnClock(opts.now, alarm)
 	c.home = home{c: c, changed: signal.NewWake()}
 	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)

@@ -64,6 +64,9 @@ type ManagerOptions struct {
 	Handler Handler
 	// IgnoreTimeouts keeps timeouts of instances from the Handler.
 	IgnoreTimeouts bool
+	// Sender and TraceID tell where steps come from; see Options.
+	Sender  *Sender
+	TraceID func(context.Context) string
 	// Async configures InitAsync and TransitionAsync.
 	Async Async
 	// NewRequestID generates the id of a request that has none; nil means UUIDv7. Many
@@ -107,6 +110,7 @@ func NewManager(engine Engine, opts ManagerOptions) (Manager, error) {
 	m := &inProcess{engine: engine, opts: opts, cancel: cancel}
 	// Polls need no pause: the engine itself waits for a verdict, until its budget for judging is spent.
 	m.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: m.exchangeStep, beforePoll: func(context.Context, int) {}}
+	m.stamper = newStamper(opts.Sender, opts.TraceID)
 	m.async = newAsyncQueue(ctx, async, opts.Handler, m, alarm)
 	m.async.impatient = async.Dir == ""
 	m.async.unbegun.alone = true
@@ -195,12 +199,12 @@ func (m *inProcess) Transition(ctx context.Context, id, action, state string, op
 func (m *inProcess) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := m.asyncRequests().init(spec, id, opts)
 	m.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)
-	return m.async.add(ctx, ic)
+	return m.async.add(ctx, m.stamp(ctx, ic))
 }
 
 func (m *inProcess) TransitionAsync(ctx context.Context, id, action, state string, opts ...StepOption) error {
 	sc := m.asyncRequests().step(id, action, state, opts)
-	return m.async.add(ctx, sc)
+	return m.async.add(ctx, m.stamp(ctx, sc))
 }
 
 func (m *inProcess) Flush(ctx context.Context) error { return m.async.flush(ctx) }

@@ -83,6 +83,7 @@ func (f *flight) timed() stepCall {
 }
 
 func (c *Client) newFlight(ctx context.Context, m *method, req, resp proto.Message, link *callLink) *flight {
+	c.older.adapt(req)
 	return &flight{progress: progress{call: call{name: m.name, write: true}}, c: c, ctx: ctx, method: m, req: req, resp: resp, link: link, begun: time.Now()}
 }
 
@@ -233,6 +234,7 @@ func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error
 
 // settle completes the response of an attempt, and returns the failure that decides about another one.
 func (f *flight) settle(sent bool, err error) error {
+	err = f.c.older.excuse(f.req, f.resp, err)
 	if err == nil {
 		protocol.FillConformance(f.resp)
 		f.c.home.noteUsed()

@@ -99,6 +99,12 @@ type Options struct {
 	// IgnoreTimeouts keeps timeouts, overdue rules and all withdrawals from the Handler. The client then
 	// does not open the watch that reads them.
 	IgnoreTimeouts bool
+	// Sender names this program in each step; nil means SenderFromEnvironment. If it has a service or a release but no replica, the
+	// replica is the name of the host. An empty Sender names nothing. Steps keep their senders and traces from feature level 10 on.
+	Sender *Sender
+	// TraceID returns the trace of a step from the context of its call, or "". With OpenTelemetry, set it to spexotel.TraceID. Many
+	// goroutines call it concurrently.
+	TraceID func(context.Context) string
 	// Async configures InitAsync and TransitionAsync.
 	Async Async
 	// NewRequestID generates the id of a request that has none; nil means UUIDv7. Many

@@ -17,6 +17,7 @@ type SettingsChange struct {
 	Tombstones      *uint64
 	SpecVersions    *uint64
 	AutoSplit       *bool
+	TraceURL        *string
 }
 
 // Settings returns how much of the past the cluster keeps, and the defaults.
@@ -32,6 +33,7 @@ func (c *Client) Settings(ctx context.Context) (*spexv1.GetSettingsResponse, err
 // have been applied, and the caller may repeat the call.
 func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*spexv1.ChangeSettingsResponse, error) {
 	req := &spexv1.ChangeSettingsRequest{ReportRetention: change.ReportRetention, Tombstones: change.Tombstones, SpecVersions: change.SpecVersions, AutoSplit: change.AutoSplit}
+	req.TraceUrl = change.TraceURL
 	if change.RequestWindow != nil {
 		req.RequestWindow = durationpb.New(*change.RequestWindow)
 	}

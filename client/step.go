@@ -96,6 +96,7 @@ func (c stepCall) chain(ctx context.Context) {
 
 // stepper does for a step what a Client and a manager in this process have in common.
 type stepper struct {
+	stamper
 	versions versions
 	handler  Handler
 	timeout  time.Duration
@@ -108,7 +109,7 @@ type stepper struct {
 // record is Init and Transition.
 func (s *stepper) record(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
 	chainOf(ctx).linkStep(sc.step)
-	resp, err := s.sendStep(ctx, sc)
+	resp, err := s.sendStep(ctx, s.stamp(ctx, sc))
 	if resp != nil {
 		sc.chain(ctx)
 	}

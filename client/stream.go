@@ -101,7 +101,7 @@ func (s *Stream) Send(ctx context.Context, step *spexv1.TransitionRequest) (stri
 	if step == nil {
 		return "", errors.New("client: Send of a nil step")
 	}
-	req := s.c.prepare(step)
+	req := s.c.prepare(ctx, step)
 	select {
 	case s.slots <- struct{}{}:
 	case <-s.ctx.Done():

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,10 +24,19 @@ type Triager interface {
 var _, _ Triager = (*Client)(nil), (*inProcess)(nil)
 
 // MarkDeviations sets the state of deviations: of all that the request names, or of none. It is idempotent, and needs the role owner.
-// The client sets the namespace. Below feature level 9, the error matches ErrFeatureLevel.
+// The client sets the namespace. Below feature level 9, the error matches ErrFeatureLevel. A release or an assignment needs level 10.
 func (c *Client) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
+	if req.Release != "" || req.Assign { // a server of an earlier release would ignore these fields
+		v, err := c.Version(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if v.GetClusterFeatureLevel() < feature.Impact {
+			return nil, fromDetail(feature.Refusal("an assignment, or the release of a fix, needs", feature.Impact, v.GetClusterFeatureLevel(), feature.UpgradeAll).Detail())
+		}
+	}
 	resp, err := unary(ctx, c, call{name: "MarkDeviations"}, req, func(ep *endpoint) rpc[spexv1.MarkDeviationsRequest, spexv1.MarkDeviationsResponse] {
 		return spexv1.NewTriageServiceClient(ep.conn).MarkDeviations
 	})

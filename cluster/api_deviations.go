@@ -46,7 +46,7 @@ func (n *Node) deviationService() deviations.Service {
 		refreshing.Wait()
 		return got
 	}
-	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Propose: n.catalog.propose}
+	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Probe: n.probeShards, Propose: n.catalog.propose}
 }
 
 // ListDeviations returns what is wrong in a namespace, and what was not checked. It lists a shard that does not respond among the failures.
@@ -101,6 +101,11 @@ func (set *replicaSet) expectedParts(req *spexv1.ListDeviationsRequest) int {
 func (n *Node) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
 	if err := n.catalog.needLevel(ctx, feature.Triage, "the state of a deviation"); err != nil {
 		return nil, err
+	}
+	if req.GetAssign() || req.GetRelease() != "" {
+		if err := n.catalog.needLevel(ctx, feature.Impact, "an assignment, or the release of a fix,"); err != nil {
+			return nil, err
+		}
 	}
 	return n.deviationService().Mark(ctx, req)
 }

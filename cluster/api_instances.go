@@ -101,6 +101,7 @@ func (n *Node) GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) 
 // GetHistory reads a page of an instance's history.
 func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
 	resp, err := n.router.OnInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
+	api.LinkTraces(n.catalog.machine.Settings(), resp.GetHistory().GetSteps()...)
 	return resp.GetHistory(), err
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -23,6 +24,11 @@ func (n *Node) Settings(ctx context.Context, _ *spexv1.GetSettingsRequest) (*spe
 
 // ChangeSettings changes the settings that are present in the request.
 func (n *Node) ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsRequest) (*spexv1.ChangeSettingsResponse, error) {
+	if req.TraceUrl != nil {
+		if err := n.catalog.needLevel(ctx, feature.Senders, "trace_url"); err != nil {
+			return nil, err
+		}
+	}
 	if req.AutoSplit != nil {
 		if err := n.catalog.refresh(ctx); err != nil {
 			return nil, err

@@ -55,6 +55,9 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 	case *peerv1.ForwardRequest_Count:
 		resp, err := r.serveCount(ctx, kind.Count)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Count{Count: resp}}, err
+	case *peerv1.ForwardRequest_Probe:
+		resp, err := r.serveProbe(ctx, kind.Probe)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Probe{Probe: resp}}, err
 	case *peerv1.ForwardRequest_Deviations:
 		resp, err := r.serveDeviations(ctx, kind.Deviations)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Deviations{Deviations: resp}}, err

@@ -50,6 +50,36 @@ func (all decisions) makeRoom(next []*statev1.Decision, now int64) bool {
 	return true
 }
 
+// standing returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
+func (all decisions) standing(d *statev1.Decision) *statev1.Decision {
+	old, _ := all.Get(d)
+	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
+	if old.GetTime() <= deletion.GetTime() {
+		return nil
+	}
+	return old
+}
+
+// decide stores a decision. An assigned owner stays, unless the decision names another.
+func (all decisions) decide(d *statev1.Decision, principal string, now int64) {
+	d = proto.CloneOf(d)
+	d.Principal, d.Time = principal, now
+	if old := all.standing(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
+		d.Owner, d.AssignedBy, d.AssignedTime = old.Owner, old.AssignedBy, old.AssignedTime
+	}
+	all.Set(d)
+}
+
+// assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
+func (all decisions) assign(d *statev1.Decision, principal string, now int64) {
+	next := proto.CloneOf(all.standing(d))
+	if next == nil {
+		next = &statev1.Decision{Namespace: d.Namespace, Spec: d.Spec, Id: d.Id, Time: now}
+	}
+	next.Owner, next.AssignedBy, next.AssignedTime = d.Owner, principal, now
+	all.Set(next)
+}
+
 // erase takes identifiers out of the notes.
 func (all decisions) erase(e eraser) {
 	for _, d := range all.Items() {
@@ -78,9 +108,11 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
 	for _, d := range m.GetDecisions() {
-		d = proto.CloneOf(d)
-		d.Principal, d.Time = principal, c.now
-		c.decisions.Set(d)
+		if m.GetAssign() {
+			c.decisions.assign(d, principal, c.now)
+		} else {
+			c.decisions.decide(d, principal, c.now)
+		}
 	}
 	return c.done(0, len(m.GetDecisions()) > 0)
 }
@@ -110,6 +142,20 @@ func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
 	defer c.mu.RUnlock()
 	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
 	return d
+}
+
+// FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
+func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	ids := map[string][]string{}
+	c.decisions.Ascend(&statev1.Decision{Namespace: namespace}, func(d *statev1.Decision) bool {
+		if d.Namespace == namespace && d.Release != "" {
+			ids[d.Spec] = append(ids[d.Spec], d.Id)
+		}
+		return d.Namespace == namespace
+	})
+	return ids
 }
 
 // Versions lists the versions of a specification since it was last deleted, the most recently applied first.

@@ -69,7 +69,8 @@ func (s *Shard) loseOrphans(namespace string) {
 }
 
 func (st heldStep) hasValues() bool {
-	return st.cmd.GetData() != "" || len(st.cmd.GetObservation().GetMeta()) > 0 || aboutRows(st.cmd.GetObservation())
+	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || aboutRows(st.cmd.GetObservation())
 }
 
 // orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not,

@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/impact"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -66,6 +67,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 func (s *Shard) eraseRecord(rec *record) {
 	if in := rec.live; in != nil {
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
+		s.impact.noteEnd(in, impact.Erased)
 		s.live--
 	}
 	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.level)

@@ -107,7 +107,7 @@ func (st heldStep) size() int {
 	for _, id := range st.cmd.GetAfter() {
 		n += len(id)
 	}
-	n += st.cmd.GetObservation().SizeVT()
+	n += st.cmd.GetObservation().SizeVT() + len(st.cmd.GetStamp())
 	for _, name := range st.cmd.GetSpecs() {
 		n += len(name)
 	}

@@ -39,6 +39,7 @@ func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReaso
 		s.keepLost(rec, key, report.Lost)
 	}
 	s.report(report)
+	s.impact.chargeLost(rec.instance(), report, st)
 }
 
 // loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
@@ -69,6 +70,7 @@ func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.Loss
 		}
 		if s.hasVersionOf(of) {
 			s.report(report)
+			s.impact.chargeLost(nil, report, st)
 			continue
 		}
 		s.reports.Add(report, s.now)

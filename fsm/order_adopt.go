@@ -28,6 +28,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 		a.withdrawStep(e.seq)
 	}
 	a.withdrawFindings()
+	a.now.involved = a.was.involved // withdrawals change the old instance, and new findings the new one
 	for _, e := range v.best.events {
 		a.countStep(e.bridge)
 		a.countStep(e.seq)
@@ -130,6 +131,9 @@ func (a *adopter) takeBackStep(seq uint64) {
 	o, version := a.judgedOccurrence(a.was, seq), a.p.key
 	version.Version = st.judgement.GetSpecVersion()
 	a.withdrawDeviation(version, o)
+	if !o.origin.GetDeviates() {
+		a.impact.withdrawStep(a.was, seq, o.t)
+	}
 	if a.p.forbids(st) {
 		a.activityOf(a.p.key).WithdrawnSteps++
 	}
@@ -269,7 +273,9 @@ func (a *adopter) compareTimeouts(seq uint64) {
 		if st.idled() && st.t.To == old.t.To {
 			return
 		}
+		a.was.involved = a.now.involved
 		a.keepWithdrawn(a.takeBackTimeout(a.p, seq))
+		a.now.involved = a.was.involved
 		a.withdrawn = append(a.withdrawn, seq)
 	}
 	if st = a.now.history.at(seq); st.idled() {

@@ -169,7 +169,7 @@ func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *stat
 		}
 		bridged := len(steps) > 0 && steps[0].kind == stepMissed
 		if bridged && e.bridge == 0 {
-			bridge := step{t: kept.t, time: now, given: given{eventTime: kept.eventTime}, evidence: kept.of(steps[0], false), shift: unplaced}
+			bridge := step{t: kept.t, time: now, given: kept.withoutData(), evidence: kept.of(steps[0], false), shift: unplaced}
 			in.addUnjudged(bridge, in.history.len()+1)
 			e.bridge = in.seq
 		}

@@ -123,6 +123,7 @@ func joined(stored, next *step, seq uint64) step {
 	st := *stored
 	st.t, st.kind = &model.Transition{From: cmp.Or(r.From, t.From), Action: t.Action, To: cmp.Or(r.To, t.To)}, stepReported
 	st.eventTime, st.data = cmp.Or(record.eventTime, reported.eventTime), withFields(record.data, reported.data)
+	st.stamp = reported.stamp.Or(record.stamp)
 	st.source, st.database = record.source, record.database
 	st.flags = stored.flags&arrivedLate | record.flags&hasVersion | movable | ofSource | mixed | toldTwice
 	st.mark(namedFrom, st.t.From != "")
@@ -152,7 +153,7 @@ func withFields(data, more rules.Data) rules.Data {
 // observeBeginning is for a record that says or implies that it begins an instance which exists. If the record also has a step, done is false.
 func (s *Shard) observeBeginning(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	first, continues := p.firstJudged(c, "")
-	begin := step{t: &first.t, time: s.now, given: given{eventTime: req.eventTime}, evidence: req.evidence}
+	begin := step{t: &first.t, time: s.now, given: req.withoutData(), evidence: req.evidence}
 	begin.mark(guessed, c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
 		begin.data = req.data
@@ -176,7 +177,7 @@ func (s *Shard) initAgain(rec *record, c *statev1.InitInstance, hash uint64) (re
 		return res, false
 	}
 	t := model.Init(cmp.Or(c.GetInitialState(), p.definition.GetInitialState()))
-	req := request{id: c.GetRequestId(), kind: requests.Init, hash: hash, given: given{eventTime: c.GetEventTime()}, arrived: s.now}
+	req := request{id: c.GetRequestId(), kind: requests.Init, hash: hash, given: givenByInit(c), arrived: s.now}
 	v := s.beginAgain(rec, p, step{t: &t, time: s.now, given: req.given}, rules.DataOf(c.GetMeta()))
 	if v == nil {
 		return res, false
@@ -209,6 +210,7 @@ func (s *judge) beginAgain(rec *record, p *specState, begin step, meta rules.Dat
 		}
 	case first.passable() && !first.is(toldTwice) && first.is(ofSource) != begin.is(ofSource) && first.t.To == begin.t.To && max(apart, -apart) <= tolerance:
 		first.data = withFields(first.data, begin.data)
+		first.stamp = first.stamp.Or(begin.stamp)
 		first.flags |= toldTwice | mixed
 		draft.history.set(1, first)
 	default:

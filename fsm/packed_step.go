@@ -27,6 +27,9 @@ const (
 // kindWithEvidence is added to the kind of a packed step if its evidence and its shift follow its transition.
 const kindWithEvidence = 1 << 3
 
+// kindWithStamp is added if its stamp follows these.
+const kindWithStamp = 1 << 4
+
 // Flags of packed evidence; its own flags lie above them.
 const (
 	evidenceOtherSource = 1 << iota
@@ -58,13 +61,16 @@ func flagIf(set bool, flag uint64) uint64 {
 func packStep(b []byte, h *history, seq uint64, before *step) []byte {
 	st := h.at(seq)
 	hasEvidence := st.evidence != evidence{} || st.shift != 0
-	verdict, kind := uint64(uint32(st.verdict)), uint64(st.kind)|flagIf(hasEvidence, kindWithEvidence)
+	verdict, kind := uint64(uint32(st.verdict)), uint64(st.kind)|flagIf(hasEvidence, kindWithEvidence)|flagIf(st.stamp != "", kindWithStamp)
 	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
 		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
 		flagIf(st.data != "", stepData)|flagIf(st.findings != nil, stepFindings))
 	b = packTransition(b, st.t, before.t)
 	if hasEvidence {
 		b = packEvidence(b, st, before)
+	}
+	if st.stamp != "" {
+		b = packStamp(b, h, seq)
 	}
 	b = binary.AppendVarint(b, st.time-before.time)
 	if st.eventTime != 0 {
@@ -92,10 +98,13 @@ func packStep(b []byte, h *history, seq uint64, before *step) []byte {
 func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 	flags := u.uvarint()
 	above := flags >> stepFlagBits
-	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above>>1) &^ kindWithEvidence, timedOut: flags&stepTimedOut != 0}
+	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), timedOut: flags&stepTimedOut != 0}
 	st.t = p.unpackTransition(u, before.t)
 	if above>>1&kindWithEvidence != 0 {
 		unpackEvidence(u, &st, before)
+	}
+	if above>>1&kindWithStamp != 0 {
+		st.stamp = unpackStamp(u, h)
 	}
 	st.time = before.time + u.varint()
 	if flags&stepEventTime != 0 {

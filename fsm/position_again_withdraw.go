@@ -67,9 +67,11 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 		case v.record.GetSeq() != seq:
 		case v.record.GetWhileLearning():
 			r.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.was.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
+			r.impact.withdrawStep(r.was, seq, *st.t)
 		case st.verdict == typesv1.Verdict_VERDICT_OK && !st.origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.key.Name, Version: version.key.Version, Kind: ledger.Step, Transition: *st.t}
 			r.ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
+			r.impact.withdrawStep(r.was, seq, *st.t)
 		}
 	}
 }

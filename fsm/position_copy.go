@@ -42,7 +42,7 @@ func (r *record) hadElsewhere(c *statev1.Step) (did effect) {
 	h := &in.history
 	for seq := h.first; h.has(seq) && h.at(seq).time <= until; seq++ {
 		if st := h.at(seq); st.eventTime == at && in.mayBe(seq, c) {
-			if at != 0 && (seq == 1 || st.given == givenBy(c)) {
+			if at != 0 && (seq == 1 || st.data == givenBy(c).data) {
 				return effectAlreadyRead
 			}
 			did = effectOutOfOrder // it may be a copy, or another event

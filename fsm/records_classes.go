@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // traits are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
@@ -51,6 +52,8 @@ type filing struct {
 	live, untimed bool
 	// at is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or noDeadline.
 	at, createdAt, due int64
+	// involved has the deviations of the instance.
+	involved *statev1.Involvements
 }
 
 func (r *record) filing(class uint32) filing {
@@ -59,7 +62,7 @@ func (r *record) filing(class uint32) filing {
 		e := r.expiry()
 		return filing{class: class, untimed: e.untimed, at: e.at}
 	}
-	f := filing{class: class, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline}
+	f := filing{class: class, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline, involved: in.involved}
 	if due, ok := rules.Next(in.rules); ok {
 		f.due = due
 	}

@@ -12,6 +12,9 @@ import (
 // The kinds of keys in the store of a shard. Numbers and times are big endian, so that keys sort by them. No key has the slot:
 // see "Instances on disk" in docs/contributing/architecture.md. Besides them there is kv.Head, with a snapshot of the shard without its records.
 const (
+	// affectedKind, deviation, namespace, inverted time, id: an instance by its first finding of a deviation. This kind and sampleKind
+	// begin at feature.Impact.
+	affectedKind = 'a'
 	// classKind, number: a class, with its counts.
 	classKind = 'c'
 	// dueKind, class, namespace, time, id: an instance by the earliest deadline of its rules. The value is as for updatedKind.
@@ -22,6 +25,8 @@ const (
 	createdKind = 'n'
 	// recordKind, namespace, id: the number of the class, and the packed record.
 	recordKind = 'r'
+	// sampleKind, class, namespace, lot, id: an instance whose lot is below indexedLots.
+	sampleKind = 's'
 	// updatedKind, class, namespace, time, id: an instance by its last step. The value has its incarnation, sequence number and
 	// age, and its state if the class is lumped.
 	updatedKind = 'u'
@@ -90,7 +95,9 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	case recordKind:
 	case createdKind:
 		between = 8
-	case dueKind, updatedKind:
+	case affectedKind:
+		before, between = 1+deviationDigits, 8
+	case dueKind, updatedKind, sampleKind:
 		before, between = 5, 8
 	case expiryKind:
 		before = 10

@@ -110,6 +110,7 @@ func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	}
 	s.tallies.Forget(talliedSpec(dropped))
 	s.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+	s.impact.book.Forget(dropped.Namespace, dropped.Name)
 }
 
 // hasVersionOf reports whether the shard has any version of a specification.

@@ -41,6 +41,9 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) Result {
 	if g.RequestWindowNanos != nil {
 		next.RequestWindow = time.Duration(g.GetRequestWindowNanos())
 	}
+	if g.TraceUrl != nil {
+		next.TraceURL = g.GetTraceUrl()
+	}
 	if g.AutoSplit != nil {
 		next.AutoSplit = g.GetAutoSplit()
 	}
@@ -113,5 +116,6 @@ func (s *Shard) Retention() Settings {
 // Follows reports whether the shard has adopted the settings of the cluster.
 func (s *Shard) Follows(cluster Settings) bool {
 	cluster.SpecVersions, cluster.AutoSplit = 0, false
+	cluster.TraceURL = ""
 	return s.Retention() == cluster
 }

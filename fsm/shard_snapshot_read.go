@@ -60,6 +60,7 @@ func (s *Shard) become(next *Shard) {
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.soonest, s.retention, s.tallies, s.ledger = 0, next.retention, next.tallies, next.ledger
+	s.impact.book = next.impact.book
 	s.restore, s.lineage, s.level, s.lastLevel = next.restore, next.lineage, next.level, next.level
 	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
 }
@@ -240,6 +241,8 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
 		b.tallies.Restore(kind.Tally)
+	case *statev1.Record_Impact:
+		b.impact.book.Set(kind.Impact)
 	case *statev1.Record_Ledger:
 		b.ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
@@ -317,7 +320,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 			incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()),
+			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()), involved: r.GetInvolved(),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/internal/verdict/impact"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -94,6 +95,7 @@ func (s *Shard) leaveToParent() {
 	s.outbox.Clear()
 	s.tallies.Zero()
 	s.ledger = s.ledger.ForChild()
+	s.impact.book = impact.NewBook()
 	old := s.reports.Numbers()
 	s.reports = reports.New()
 	s.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})

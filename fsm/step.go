@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -42,10 +43,21 @@ type given struct {
 	// eventTime is 0 if the caller gave none.
 	eventTime int64
 	data      rules.Data
+	stamp     provenance.Stamp
 }
 
 func givenBy(c *statev1.Step) given {
-	return given{eventTime: c.GetEventTime(), data: rules.Data(c.GetData())}
+	return given{eventTime: c.GetEventTime(), data: rules.Data(c.GetData()), stamp: provenance.Stamp(c.GetStamp())}
+}
+
+func givenByInit(c *statev1.InitInstance) given {
+	return given{eventTime: c.GetEventTime(), stamp: provenance.Stamp(c.GetStamp())}
+}
+
+// withoutData returns what a request gives to the steps that Spex derives from it.
+func (g given) withoutData() given {
+	g.data = ""
+	return g
 }
 
 // stepHash covers the fields that a retry must repeat.
@@ -62,14 +74,14 @@ func stepHash(c *statev1.Step, time string) uint64 {
 func (st *step) record() *statev1.StepRecord {
 	return &statev1.StepRecord{
 		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
-		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind),
+		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind), Stamp: string(st.stamp),
 		Evidence: uint32(st.flags), Source: st.source, Database: uint32(st.database), Shift: int32(st.shift), Rare: st.rare,
 	}
 }
 
 func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
 	return step{
-		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData())},
+		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
 		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
 		evidence: evidence{rare: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: evidenceFlags(r.GetEvidence())}, shift: int16(r.GetShift()),
 	}
@@ -84,6 +96,8 @@ type StepView struct {
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
 	Data      rules.Data
+	// Stamp says where the step came from.
+	Stamp provenance.Stamp
 	Outcome
 	// TimedOut is set if the next step did not come in time.
 	TimedOut  bool
@@ -113,6 +127,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	p.addFindings(&s.Outcome, st, v.Key.ID, v.eras)
 	s.RunViolation, s.Allowed = p.message(run.provedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
+	s.Stamp = st.stamp
 	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
 	if r := st.rare; r.GetRevisedTime() != 0 {
 		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
@@ -138,6 +153,8 @@ type HeldView struct {
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
 	Data      rules.Data
+	// Stamp says where the step came from.
+	Stamp provenance.Stamp
 	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
 	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
 	// to an instance that no longer exists, or if the shard refuses the step.
@@ -147,7 +164,7 @@ type HeldView struct {
 func (s *Shard) heldView(rec *record, st heldStep) *HeldView {
 	v := &HeldView{
 		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
-		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until),
+		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
 	}
 	if at := st.cmd.GetEventTime(); at != 0 {
 		v.EventTime = time.Unix(0, at)

@@ -70,6 +70,9 @@ var Methods = map[string]Method{
 	spexv1.SourceService_SetMemo_FullMethodName:      {Role: auth.Writer, Place: Filtered},
 	spexv1.SourceService_ListMemos_FullMethodName:    {Role: auth.Writer, Place: Filtered},
 
+	spexv1.DiagnosisService_Diagnose_FullMethodName:     {Role: auth.Reader, Place: Filtered},
+	spexv1.DiagnosisService_ListAffected_FullMethodName: {Role: auth.Reader, Place: Filtered},
+
 	spexv1.TriageService_MarkDeviations_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	// Its response has only what the caller may read.
 	spexv1.NamespaceService_ListNamespaces_FullMethodName: {Role: auth.Anybody},

@@ -135,3 +135,19 @@ func (e *engine) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsR
 	}
 	return clientResult(e.deviations().Mark(ctx, req))
 }
+
+// Diagnose says what the instances of a deviation have in common.
+func (e *engine) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	if err := cmp.Or(api.CheckDiagnose(req), e.checkOpen()); err != nil {
+		return nil, clientError(err)
+	}
+	return clientResult(e.deviations().Diagnose(ctx, req))
+}
+
+// ListAffected returns a page of the instances of a deviation.
+func (e *engine) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
+	if err := cmp.Or(api.CheckAffected(req), e.checkOpen()); err != nil {
+		return nil, clientError(err)
+	}
+	return clientResult(e.deviations().ListAffected(ctx, req))
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -110,6 +111,13 @@ func (e *engine) deviations() deviations.Service {
 		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
 			req.Settling = nil // all steps come from this process, whose clock may stand still
 			return deviations.Answers{Shards: []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, math.MaxInt, e.opts.Now())}}
+		},
+		Probe: func(ctx context.Context, req *peerv1.ProbeRequest) deviations.Probes {
+			resp, err := deviations.ProbeShard(ctx, e.shard, req, e.opts.Now())
+			if err != nil {
+				return deviations.Probes{Failures: []*spexv1.ShardFailure{{Shard: 1, Error: api.ErrorDetail(err)}}}
+			}
+			return deviations.Probes{Shards: []*peerv1.ProbeResponse{resp}}
 		},
 		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
 			results := make(chan *fsm.CatalogResult, 1) // the loop may go on after ctx has ended

@@ -51,6 +51,15 @@ func (p propagator) Fields() []string {
 	return append(slices.Clip(fields), header)
 }
 
+// TraceID returns the id of the trace of ctx, or "" if there is none. As client.Options.TraceID, it lets each step keep its trace.
+func TraceID(ctx context.Context) string {
+	span := trace.SpanContextFromContext(ctx)
+	if !span.HasTraceID() {
+		return ""
+	}
+	return span.TraceID().String()
+}
+
 // Traced returns a context whose calls to Spex continue the trace of ctx on the servers, if the trace is recorded. A step with
 // such a context is a call of its own, and so a little slower.
 func Traced(ctx context.Context) context.Context {

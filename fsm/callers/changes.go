@@ -147,7 +147,7 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 		r := kind.RejectDeviations
 		return ofModel("deviations rejected", r.GetSpec(), ", %d transitions, for %s: %s", len(r.GetTransitions()), r.GetOwner(), r.GetReason())
 	case *statev1.Command_MarkDeviations:
-		return c.describeMark(kind.MarkDeviations.GetDecisions())
+		return c.describeMark(kind.MarkDeviations)
 	case *statev1.Command_Erase:
 		return about("instances erased", kind.Erase.GetNamespace(), "", "erasure=%d identifiers=%d", done.Version, len(kind.Erase.GetInstances()))
 	case *statev1.Command_BeginMigration:
@@ -193,6 +193,9 @@ func settingsText(s *statev1.ChangeSettings) string {
 	if s.RequestWindowNanos != nil {
 		parts = append(parts, fmt.Sprintf("request_window=%s", time.Duration(*s.RequestWindowNanos)))
 	}
+	if s.TraceUrl != nil {
+		parts = append(parts, "trace_url="+*s.TraceUrl)
+	}
 	if s.AutoSplit != nil {
 		parts = append(parts, fmt.Sprintf("auto_split=%t", *s.AutoSplit))
 	}
@@ -214,10 +217,14 @@ func placementText(s *statev1.SetPlacement) string {
 }
 
 // describeMark describes decisions that differ only in their deviations. The subject is empty if these are of several specifications.
-func (c *Change) describeMark(all []*statev1.Decision) bool {
+func (c *Change) describeMark(m *statev1.MarkDeviations) bool {
 	const named = 5
+	all := m.GetDecisions()
 	d := all[0]
 	c.Action, c.Namespace, c.Subject = "deviation marked "+d.GetState(), d.GetNamespace(), d.GetSpec()
+	if m.GetAssign() {
+		c.Action = "deviation assigned"
+	}
 	for i, other := range all {
 		if other.GetSpec() != d.GetSpec() {
 			c.Subject = ""
@@ -228,6 +235,9 @@ func (c *Change) describeMark(all []*statev1.Decision) bool {
 	}
 	if c.Detail = c.Detail[1:]; len(all) > named {
 		c.Detail += fmt.Sprintf(" and %d more", len(all)-named)
+	}
+	if d.GetRelease() != "" {
+		c.Detail += ", in release " + d.GetRelease()
 	}
 	if d.GetUntil() != 0 {
 		c.Detail += ", until " + time.Unix(0, d.GetUntil()).UTC().Format(time.RFC3339)

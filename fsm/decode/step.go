@@ -96,6 +96,8 @@ func (m *stepMessages) decodeStep(raw []byte, names *names) bool {
 			s.QuietUntil = int64(f.Value)
 		case 502<<3 | Number:
 			s.DoubtMillis = uint32(f.Value)
+		case 1000<<3 | text:
+			s.Stamp, ok = Text(f.Bytes)
 		case 600<<3 | text:
 			s.Observation, ok = &m.observation, m.decodeObservation(f.Bytes, names)
 		default:

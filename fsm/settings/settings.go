@@ -2,6 +2,7 @@
 package settings
 
 import (
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/fsm/refusal"
@@ -37,6 +38,12 @@ const (
 	MinSpecVersions, MaxSpecVersions = 1, MaxSpecificationVersions
 )
 
+// TracePlaceholder stands for the id of a trace in Settings.TraceURL.
+const TracePlaceholder = "{trace_id}"
+
+// maxTraceURL bounds the bytes of Settings.TraceURL.
+const maxTraceURL = 2048
+
 // Settings are what an operator may change while the cluster runs, mostly how much of the past is kept. The zero value
 // of a field stands for its default.
 type Settings struct {
@@ -53,6 +60,8 @@ type Settings struct {
 	SpecVersions uint64
 	// AutoSplit lets the cluster split shards by itself when it has too few for its nodes.
 	AutoSplit bool
+	// TraceURL is the address of a trace, with TracePlaceholder in place of its id.
+	TraceURL string
 }
 
 // WithDefaults returns the settings with the defaults in place of zeros.
@@ -92,14 +101,29 @@ func (s Settings) Check() *refusal.Error {
 			return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the setting %s is %d: it must be %d to %d", f.name, f.v, f.lo, f.hi)
 		}
 	}
-	return nil
+	return checkTraceURL(s.TraceURL)
+}
+
+// checkTraceURL allows the id only after the host: any writer chooses the id, and must not choose where a link leads.
+func checkTraceURL(address string) *refusal.Error {
+	scheme, rest, _ := strings.Cut(address, "://")
+	host, path, _ := strings.Cut(rest, "/")
+	onWeb := scheme == "http" || scheme == "https"
+	fixedHost := host != "" && !strings.Contains(host, TracePlaceholder)
+	valid := onWeb && fixedHost && strings.Contains(path, TracePlaceholder)
+	if address == "" || valid && len(address) <= maxTraceURL {
+		return nil
+	}
+	return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+		"the setting trace_url is %.80q: give an http or https address of up to %d bytes with %s after the host, such as https://jaeger.example.org/trace/%[3]s",
+		address, maxTraceURL, TracePlaceholder)
 }
 
 // Proto returns the form of the settings that commands and snapshots carry.
 func (s Settings) Proto() *statev1.Settings {
 	return &statev1.Settings{
 		ReportRetention: s.ReportRetention, RequestWindowNanos: int64(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
-		AutoSplit: s.AutoSplit,
+		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL,
 	}
 }
 
@@ -107,7 +131,7 @@ func (s Settings) Proto() *statev1.Settings {
 func Of(s *statev1.Settings) Settings {
 	return Settings{
 		ReportRetention: s.GetReportRetention(), RequestWindow: time.Duration(s.GetRequestWindowNanos()),
-		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(),
+		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(), TraceURL: s.GetTraceUrl(),
 	}
 }
 

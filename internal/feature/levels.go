@@ -142,6 +142,11 @@ const (
 	ReadAgain = 10
 	// SelectByDays: all nodes take days in the durations of the expressions that select instances.
 	SelectByDays = 10
+	// Senders: a step keeps its sender, its trace and its transaction, and the catalog has the setting trace_url.
+	Senders = 10
+	// Impact: an instance knows its deviations, and a shard counts them by release. A decision can name the release of a fix, and an
+	// owner can be assigned without a decision.
+	Impact = 10
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

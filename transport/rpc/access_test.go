@@ -168,6 +168,10 @@ func aboutShop(m proto.Message) proto.Message {
 		m.Source, m.Specs, m.Memo = "s", []string{"order"}, &spexv1.Memo{Key: "k"}
 	case *spexv1.ListMemosRequest:
 		m.Source = "s"
+	case *spexv1.DiagnoseRequest:
+		m.Id = "0123456789"
+	case *spexv1.ListAffectedRequest:
+		m.Id = "0123456789"
 	case *spexv1.MarkDeviationsRequest:
 		m.Ids, m.State = []string{"0123456789"}, "fixed"
 	case *spexv1.CallsRequest:

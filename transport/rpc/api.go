@@ -287,6 +287,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		spexv1.RegisterTriageServiceServer(server, both)
 		spexv1.RegisterNamespaceServiceServer(server, both)
 	}
+	if diagnoses, ok := backend.(Diagnoses); ok {
+		spexv1.RegisterDiagnosisServiceServer(server, &diagnosisServer{backend: diagnoses})
+	}
 	if sources, ok := backend.(Sources); ok {
 		spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: sources})
 	}

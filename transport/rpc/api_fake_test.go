@@ -412,3 +412,11 @@ func (b *fakeBackend) SetMemo(ctx context.Context, r *spexv1.SetMemoRequest) (*s
 func (b *fakeBackend) ListMemos(ctx context.Context, r *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error) {
 	return fakeAnswer(b.enter(ctx, "ListMemos", r), &spexv1.ListMemosResponse{})
 }
+
+func (b *fakeBackend) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	return fakeAnswer(b.enter(ctx, "Diagnose", req), &spexv1.DiagnoseResponse{})
+}
+
+func (b *fakeBackend) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
+	return fakeAnswer(b.enter(ctx, "ListAffected", req), &spexv1.ListAffectedResponse{})
+}

@@ -50,7 +50,7 @@ func (s *apiServer) interceptUnary(ctx context.Context, req any, info *grpc.Unar
 	if err := caller.Check(info.FullMethod, req); err != nil {
 		return nil, s.refuseWhole(ctx, req, err)
 	}
-	if err := s.correctByHeader(ctx, req); err != nil {
+	if err := s.takeHeaders(ctx, req); err != nil {
 		return nil, s.refuseWhole(ctx, req, err)
 	}
 	if err := s.calls.enter(MaxCalls, "calls under way"); err != nil {

@@ -52,6 +52,7 @@ func (t *callStream) begin(data []byte) error {
 		}
 		t.causes.addTo(req)
 		correctTimes(req, correction)
+		addSender(req, t.sender)
 		steps = append(steps, &batch.Step{Request: req, Tag: f.Tag})
 	})
 }
@@ -168,6 +169,7 @@ func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte
 		return resp, err
 	}
 	correctTimes(req, correction)
+	addSender(req, t.sender)
 	start, nameless := t.api.opts.Now(), lacksRequestID(req)
 	ctx, cancel := t.api.withDeadline(t.ctx, name)
 	defer cancel()

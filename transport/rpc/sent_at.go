@@ -17,13 +17,14 @@ import (
 	"github.com/spexio/spex/transport/rpc/internal/clocks"
 )
 
-// correctByHeader corrects the times of a unary request if its header shows that the caller's clock is wrong.
-func (s *apiServer) correctByHeader(ctx context.Context, req any) error {
+// takeHeaders adds to the steps of a unary request where they came from, and corrects their times if the caller's clock is wrong.
+func (s *apiServer) takeHeaders(ctx context.Context, req any) error {
 	switch req.(type) {
 	case *spexv1.InitInstanceRequest, *spexv1.TransitionRequest, *spexv1.TransitionBatchRequest:
 	default:
 		return nil
 	}
+	addProvenance(ctx, req)
 	lines := metadata.ValueFromIncomingContext(ctx, protocol.SentAtHeader)
 	if len(lines) == 0 {
 		return nil

@@ -330,7 +330,7 @@ func EffectOf(req *peerv1.ForwardRequest) Effect {
 	switch req.GetRequest().(type) {
 	case *peerv1.ForwardRequest_Get, *peerv1.ForwardRequest_History, *peerv1.ForwardRequest_List,
 		*peerv1.ForwardRequest_Deviations, *peerv1.ForwardRequest_Reports, *peerv1.ForwardRequest_Models, *peerv1.ForwardRequest_Trial,
-		*peerv1.ForwardRequest_Count:
+		*peerv1.ForwardRequest_Count, *peerv1.ForwardRequest_Probe:
 		return Reads
 	}
 	if req.GetDeleteMatching().GetDryRun() {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -39,6 +40,12 @@ var clusterSettings = []setting{
 	{"auto_split", "whether shards split by themselves as nodes join",
 		func(c *client.SettingsChange, v string) error { return parseSwitch(&c.AutoSplit, v) },
 		func(s *spexv1.ClusterSettings) string { return fmt.Sprint(s.GetAutoSplit()) }},
+	{"trace_url", "the link to a trace, with {trace_id} for its id",
+		func(c *client.SettingsChange, v string) error {
+			c.TraceURL = &v
+			return nil
+		},
+		func(s *spexv1.ClusterSettings) string { return cmp.Or(s.GetTraceUrl(), "none") }},
 }
 
 func parseSwitch(to **bool, v string) error {
@@ -92,6 +99,7 @@ With auto_split, the cluster runs the 'spex cluster shards' that its status advi
 all its nodes have been well for ten minutes. Shards never merge again.`,
 		Example: `  spex cluster settings
   spex cluster settings --set request_window=6h --set spec_versions=5
+  spex cluster settings --set 'trace_url=https://jaeger.example.org/trace/{trace_id}'
   spex cluster settings --reset request_window`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -184,11 +192,12 @@ type settingsValuesJSON struct {
 	Tombstones      uint64 `json:"tombstones"`       // tombstones that a shard keeps
 	SpecVersions    uint64 `json:"spec_versions"`    // versions of a specification that are kept
 	AutoSplit       bool   `json:"auto_split"`       // whether shards split by themselves as nodes join
+	TraceURL        string `json:"trace_url"`        // the link to a trace, with {trace_id} for its id
 }
 
 func settingsToJSON(s *spexv1.ClusterSettings) settingsValuesJSON {
 	return settingsValuesJSON{
 		ReportRetention: s.GetReportRetention(), RequestWindow: s.GetRequestWindow().AsDuration().String(),
-		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(),
+		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(), TraceURL: s.GetTraceUrl(),
 	}
 }

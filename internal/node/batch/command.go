@@ -3,6 +3,7 @@ package batch
 import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -26,6 +27,7 @@ func (m *Command) Of(r *spexv1.TransitionRequest, specs []string) *statev1.Comma
 		Key: &m.key, Action: r.GetAction(), ToState: r.GetToState(),
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
 		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()), DoubtMillis: r.GetDoubtMillis(),
+		Stamp: string(provenance.Of(r.GetSender(), r.GetTraceId(), r.GetTransaction())),
 	}
 	if protocol.Observed(r) {
 		observe(&m.step, &m.observation, r)

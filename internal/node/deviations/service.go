@@ -14,12 +14,11 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -29,6 +28,8 @@ type Service struct {
 	Now     func() time.Time
 	// Ask asks all shards, and makes Catalog as new as the request wants it.
 	Ask func(context.Context, *spexv1.ListDeviationsRequest) Answers
+	// Probe asks the leaders of all shards.
+	Probe func(context.Context, *peerv1.ProbeRequest) Probes
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect.
 	Propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)
 }
@@ -116,6 +117,7 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) 
 		api.Note(s.Catalog, fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
 	}
 	s.addSpecs(ctx, &f, req)
+	resp.Failures = withFailures(resp.Failures, s.addImpacts(ctx, namespace, f))
 	return resp, f
 }
 
@@ -171,71 +173,20 @@ func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.L
 	}
 }
 
-// markable returns the deviations and blind spots of a list that a request names, unless one of them cannot get its state.
-func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spexv1.MarkDeviationsResponse) ([]*spexv1.DeviationInfo, error) {
-	all := slices.Clone(list.GetDeviations())
-	for _, b := range list.GetBlindSpots() {
-		if req.GetState() != triage.Open && !slices.Contains(b.GetMarks(), req.GetState()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s cannot be marked %s, so nothing is marked. %s", b.GetId(), req.GetState(), b.GetRemedy())
-		}
-		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), b.GetSpec()) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may concern any specification, so nothing is marked: that needs the role owner for the whole namespace", b.GetId())
-		}
-		all = append(all, triage.AsDeviation(b))
-	}
-	for _, id := range req.GetIds() {
-		if !slices.ContainsFunc(all, func(d *spexv1.DeviationInfo) bool { return d.GetId() == id }) {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-				"the namespace %q has no deviation %s that you may mark, so nothing is marked: 'spex deviations' lists the ids", req.GetNamespace(), id)
-		}
-	}
-	return all, nil
-}
-
-// named returns what a list has of some ids.
-func named(list *spexv1.ListDeviationsResponse, ids []string) *spexv1.MarkDeviationsResponse {
-	spots := slices.DeleteFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return !slices.Contains(ids, b.GetId()) })
-	return &spexv1.MarkDeviationsResponse{Deviations: list.GetList(), BlindSpots: spots}
-}
-
-// Mark sets the state of deviations, and of what was not checked.
-func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
-	ask := &spexv1.ListDeviationsRequest{
-		Namespace: req.GetNamespace(), Ids: req.GetIds(), OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
-	}
-	before := s.List(ctx, ask)
-	if n := len(before.GetFailures()); n > 0 { // what they have would seem to have come back
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s did not respond, so nothing is marked: see 'spex cluster status', and try again", wording.Count(n, "shard"))
-	}
-	if slices.ContainsFunc(before.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.OldCatalog }) { // a mark might seem to be set already
-		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the newest states of deviations could not be read, so nothing is marked: see 'spex cluster status', and try again")
-	}
-	resp := named(before, req.GetIds())
-	all, err := markable(ctx, req, resp)
-	if err != nil {
-		return nil, err
-	}
-	mark := &statev1.MarkDeviations{}
-	for _, d := range all {
-		t := d.GetTriage()
-		ended := d.GetState() == triage.Fixed && t == nil // a list of the past still has such a blind spot
-		if !ended && d.GetState() == req.GetState() && t.GetOwner() == req.GetOwner() && t.GetNote() == req.GetNote() && proto.Equal(t.GetUntil(), req.GetUntil()) {
+// addImpacts adds what the shards know about the releases of the deviations that are fixed in a release. Most lists have none.
+func (s Service) addImpacts(ctx context.Context, namespace string, f triage.Findings) (failures []*spexv1.ShardFailure) {
+	fixes := s.Catalog.FixedInReleases(namespace)
+	for name, spec := range f.Specs {
+		if len(fixes[name]) == 0 {
 			continue
 		}
-		decision := &statev1.Decision{
-			Namespace: req.GetNamespace(), Spec: d.GetSpec(), Id: d.GetId(), State: req.GetState(), Owner: req.GetOwner(), Note: req.GetNote(), Until: api.UnixNanos(req.GetUntil()),
+		got := s.Probe(ctx, &peerv1.ProbeRequest{Namespace: namespace, Spec: name, Impacts: append(fixes[name], "")})
+		failures = withFailures(failures, got.Failures)
+		spec.Impacts = map[string]*statev1.ImpactRecord{}
+		for r := range got.book().Pinned() {
+			spec.Impacts[r.Deviation] = r
 		}
-		decision.SeenCount, decision.SeenTime = triage.Seen(d)
-		mark.Decisions = append(mark.Decisions, decision)
+		f.Specs[name] = spec
 	}
-	if len(mark.Decisions) == 0 {
-		return resp, nil
-	}
-	res, err := s.Propose(ctx, &statev1.Command{Kind: &statev1.Command_MarkDeviations{MarkDeviations: mark}})
-	if err != nil {
-		return nil, err
-	}
-	resp = named(s.List(ctx, ask), req.GetIds())
-	resp.Changed, resp.CatalogIndex = true, res.Index
-	return resp, nil
+	return failures
 }

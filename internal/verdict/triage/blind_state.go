@@ -100,7 +100,7 @@ func identify(b *spexv1.BlindSpot) {
 	case b.Kind == SourceLost && reason != "":
 		l.marks, l.remedy = ofEvents, sourceLosses[reason].remedy
 	}
-	b.Id = idOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason)
+	b.Id = ledger.IDOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason)
 	b.Group, b.Marks, b.Remedy = l.group, l.marks, l.remedy
 	if slices.Contains(l.marks, Fixed) {
 		b.Remedy = strings.TrimSpace(b.Remedy + " You can mark it fixed once the cause is mended, or known.")

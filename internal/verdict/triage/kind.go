@@ -2,7 +2,6 @@ package triage
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -21,53 +20,25 @@ import (
 
 // The kinds of deviations; see spexv1.DeviationInfo.
 const (
-	Step        = "step"
-	RuleBroken  = "rule_broken"
-	RuleOverdue = "rule_overdue"
-	Timeout     = "timeout"
-	Lost        = "lost"
-	Unlisted    = "unlisted"
+	Step        = ledger.NameStep
+	RuleBroken  = ledger.NameRuleBroken
+	RuleOverdue = ledger.NameRuleOverdue
+	Timeout     = ledger.NameTimeout
+	Lost        = ledger.NameLost
+	Unlisted    = ledger.NameUnlisted
 )
 
 // Kinds lists the kinds of deviations.
 func Kinds() []string { return []string{Step, RuleBroken, RuleOverdue, Timeout, Lost, Unlisted} }
 
-// idBytes is the length of an id. Among 10,000 deviations, two share one in about one case of 20,000.
-const idBytes = 5
-
 // IsID reports whether a text has the form of an id.
 func IsID(text string) bool {
 	b, err := hex.DecodeString(text)
-	return err == nil && len(b) == idBytes && text == strings.ToLower(text)
+	return err == nil && len(b) == ledger.IDBytes && text == strings.ToLower(text)
 }
 
-// ID returns the id of the deviation that a key stands for, in any version and namespace. Users keep ids, so they never change.
-func ID(k ledger.Key) string {
-	t := k.Transition
-	return idOf(k.Spec, kindOf(k), k.Rule, t.From, t.Action, t.To, strconv.Itoa(int(k.Reason)))
-}
-
-func idOf(names ...string) string {
-	sum := sha256.Sum256([]byte(strings.Join(names, "\x00")))
-	return hex.EncodeToString(sum[:idBytes])
-}
-
-func kindOf(k ledger.Key) string {
-	switch k.Kind {
-	case ledger.Broken:
-		return RuleBroken
-	case ledger.Overdue:
-		return RuleOverdue
-	case ledger.Timeout:
-		return Timeout
-	case ledger.Lost:
-		return Lost
-	}
-	if k.Transition == (model.Transition{}) {
-		return Unlisted
-	}
-	return Step
-}
+// ID returns the id of the deviation that a key stands for.
+func ID(k ledger.Key) string { return k.ID() }
 
 // StepKey returns the key of a deviating step.
 func StepKey(d *spexv1.DeviationInfo) ledger.Key {
@@ -80,7 +51,7 @@ func transitionOf(t *typesv1.Transition) model.Transition {
 
 // Part returns a part that says which deviation a key stands for, and has no occurrences yet.
 func Part(k ledger.Key) *spexv1.DeviationInfo {
-	d := &spexv1.DeviationInfo{Id: ID(k), Kind: kindOf(k), Spec: k.Spec, SpecVersion: k.Version, Rule: k.Rule}
+	d := &spexv1.DeviationInfo{Id: ID(k), Kind: k.KindName(), Spec: k.Spec, SpecVersion: k.Version, Rule: k.Rule}
 	switch t := k.Transition; d.Kind {
 	case Step:
 		d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}

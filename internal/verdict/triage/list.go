@@ -157,7 +157,7 @@ func asked(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 
 // Selects reports whether the ids and the kinds of a request admit the deviation with a key.
 func Selects(req *spexv1.ListDeviationsRequest, k ledger.Key) bool {
-	if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), kindOf(k)) {
+	if len(req.GetKinds()) > 0 && !slices.Contains(req.GetKinds(), k.KindName()) {
 		return false
 	}
 	return len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), ID(k))

@@ -40,6 +40,8 @@ type Spec struct {
 	Versions []*Version
 	// Decision returns the newest decision about a deviation, or nil. It may be nil itself.
 	Decision func(id string) *statev1.Decision
+	// Impacts has the sums of all shards for the deviations that are fixed in a release, and for the empty id; see package impact.
+	Impacts map[string]*statev1.ImpactRecord
 }
 
 func (s Spec) newest() *Version {
@@ -67,12 +69,13 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 			d.Triage, again = t, since && !old
 		}
 	}
-	if m := s.decision(d.Id); m != nil {
+	m := s.decision(d.Id)
+	if m.GetState() != "" {
 		// The clocks of shards differ, and counts fall with an acceptance, so neither alone would do. Once all findings that a
 		// deviation has kept are withdrawn, its last time is only an estimate.
 		lastIsGone := d.Kind == Step && d.Count > 0 && d.LastHappenedTime != nil && d.LastInstance == ""
 		exact := (d.Withdrawn == 0 || len(d.Occurrences) > 0) && !lastIsGone
-		decide(&spexv1.Triage{State: m.State, Owner: m.Owner, Note: m.Note, Principal: m.Principal, Time: Timestamp(m.Time), Until: Timestamp(m.Until)},
+		decide(&spexv1.Triage{State: m.State, Owner: m.Owner, Note: m.Note, Principal: m.Principal, Time: Timestamp(m.Time), Until: Timestamp(m.Until), Release: m.Release},
 			count > m.SeenCount || exact && last > m.SeenTime)
 	}
 	if r := d.Rejection; r != nil {
@@ -88,6 +91,9 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	if allowing != nil && !isKnown(d.Triage, now) { // older instances may go on doing it
 		decide(&spexv1.Triage{State: Fixed, ByVersion: allowing.Number, Time: timestamppb.New(allowing.Applied)}, last > allowing.Applied.UnixNano())
 	}
+	if d.Triage.GetRelease() != "" {
+		again = fix{m, s.Impacts[""], s.Impacts[d.Id]}.judge(d, again)
+	}
 	switch t := d.Triage; {
 	case t == nil, t.State == Known && !isKnown(t, now):
 		d.State = Open
@@ -96,8 +102,22 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	default:
 		d.State = t.State
 	}
+	addOwner(d, m)
 	d.Rejected = rejects(s.newest().Definition.GetErrorPolicy(), d)
 	d.Fails = d.Rejected && unsettled(d)
+}
+
+// addOwner gives a deviation the owner that was assigned to it, unless a later decision has named another. m may be nil.
+func addOwner(d *spexv1.DeviationInfo, m *statev1.Decision) {
+	if m.GetAssignedTime() == 0 || d.Triage == nil && m.Owner == "" {
+		return
+	}
+	if d.Triage == nil {
+		d.Triage = &spexv1.Triage{}
+	}
+	if t := d.Triage; t.Owner == "" || t.Owner == m.Owner || nanos(t.Time) < m.AssignedTime {
+		t.Owner, t.AssignedBy, t.AssignedTime = m.Owner, m.AssignedBy, Timestamp(m.AssignedTime)
+	}
 }
 
 func isKnown(t *spexv1.Triage, now time.Time) bool {

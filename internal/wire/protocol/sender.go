@@ -1,8 +1,48 @@
 package protocol
 
+import (
+	"regexp"
+	"strings"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
 // The headers that name the sender of all steps of a call. Their values may be percent-encoded.
 const (
 	ServiceHeader = "spex-service"
 	ReleaseHeader = "spex-release"
 	ReplicaHeader = "spex-replica"
 )
+
+// traceparent is the form of that header in W3C Trace Context. Later versions may add fields.
+var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-|$)`)
+
+// TraceOfParent returns the id of the trace in a header traceparent, or "" if the header is not valid.
+func TraceOfParent(header string) string {
+	if !traceparent.MatchString(header) || strings.HasPrefix(header, "ff") {
+		return ""
+	}
+	id := header[3:35]
+	if strings.Trim(id, "0") == "" {
+		return ""
+	}
+	return id
+}
+
+// DropProvenance removes sender, trace and transaction from the steps of a request, since earlier releases refuse these fields.
+// It reports whether there were any.
+func DropProvenance(req any) (dropped bool) {
+	switch r := req.(type) {
+	case *spexv1.InitInstanceRequest:
+		dropped = r.Sender != nil || r.TraceId != ""
+		r.Sender, r.TraceId = nil, ""
+	case *spexv1.TransitionRequest:
+		dropped = r.Sender != nil || r.TraceId != "" || r.Transaction != nil
+		r.Sender, r.TraceId, r.Transaction = nil, "", nil
+	case *spexv1.TransitionBatchRequest:
+		for _, step := range r.Transitions {
+			dropped = DropProvenance(step) || dropped
+		}
+	}
+	return dropped
+}

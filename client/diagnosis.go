@@ -1,0 +1,63 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Diagnoser leads from a deviation to its cause and its instances. A *Client is one, and so is the Manager of local.Open.
+type Diagnoser interface {
+	// Diagnose says what the instances of a deviation have in common.
+	Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
+	// ListAffected returns a page of the instances of a deviation.
+	ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error)
+}
+
+var _, _ Diagnoser = (*Client)(nil), (*inProcess)(nil)
+
+// Diagnose says what the instances of a deviation have in common. The client sets the namespace. Below feature level 10, the
+// error matches ErrFeatureLevel.
+func (c *Client) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	req = proto.CloneOf(req)
+	req.Namespace = c.opts.Namespace
+	resp, err := unary(ctx, c, call{name: "Diagnose"}, req, func(ep *endpoint) rpc[spexv1.DiagnoseRequest, spexv1.DiagnoseResponse] {
+		return spexv1.NewDiagnosisServiceClient(ep.conn).Diagnose
+	})
+	return resp, fromOlderServer(err, "find the instances of a deviation")
+}
+
+// ListAffected returns a page of the instances of a deviation. The client sets the namespace. Below feature level 10, the
+// error matches ErrFeatureLevel.
+func (c *Client) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
+	req = proto.CloneOf(req)
+	req.Namespace = c.opts.Namespace
+	resp, err := unary(ctx, c, call{name: "ListAffected"}, req, func(ep *endpoint) rpc[spexv1.ListAffectedRequest, spexv1.ListAffectedResponse] {
+		return spexv1.NewDiagnosisServiceClient(ep.conn).ListAffected
+	})
+	return resp, fromOlderServer(err, "find the instances of a deviation")
+}
+
+func (m *inProcess) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	engine, ok := m.engine.(Diagnoser)
+	if !ok {
+		return nil, fmt.Errorf("client: the engine %T has no method Diagnose: %w", m.engine, errors.ErrUnsupported)
+	}
+	req = proto.CloneOf(req)
+	req.Namespace = m.opts.Namespace
+	return callEngine(ctx, m, engine.Diagnose, req)
+}
+
+func (m *inProcess) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
+	engine, ok := m.engine.(Diagnoser)
+	if !ok {
+		return nil, fmt.Errorf("client: the engine %T has no method ListAffected: %w", m.engine, errors.ErrUnsupported)
+	}
+	req = proto.CloneOf(req)
+	req.Namespace = m.opts.Namespace
+	return callEngine(ctx, m, engine.ListAffected, req)
+}

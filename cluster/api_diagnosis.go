@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/deviations"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Diagnose counts the instances of a deviation, and says what they have in common.
+func (n *Node) Diagnose(ctx context.Context, req *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error) {
+	if err := n.catalog.needImpact(ctx); err != nil {
+		return nil, err
+	}
+	return n.deviationService().Diagnose(ctx, req)
+}
+
+// ListAffected returns a page of the instances of a deviation.
+func (n *Node) ListAffected(ctx context.Context, req *spexv1.ListAffectedRequest) (*spexv1.ListAffectedResponse, error) {
+	if err := n.catalog.needImpact(ctx); err != nil {
+		return nil, err
+	}
+	return n.deviationService().ListAffected(ctx, req)
+}
+
+// needImpact asks the leader of the catalog only if this node knows a lower level, so that a diagnosis works without that leader.
+func (c *catalog) needImpact(ctx context.Context) error {
+	if c.machine.Cluster().FeatureLevel >= feature.Impact {
+		return nil
+	}
+	return c.needLevel(ctx, feature.Impact, "the list of a deviation's instances")
+}
+
+// probeShards implements deviations.Service.Probe.
+func (n *Node) probeShards(ctx context.Context, req *peerv1.ProbeRequest) (got deviations.Probes) {
+	ctx, cancel := answerContext(ctx)
+	defer cancel()
+	request := func() *peerv1.ForwardRequest {
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Probe{Probe: req}}
+	}
+	for _, a := range n.router.OnAll(ctx, false, request) {
+		if a.Err != nil {
+			got.Failures = append(got.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
+		} else {
+			got.Shards = append(got.Shards, a.Resp.GetProbe())
+		}
+	}
+	return got
+}
+
+func (r *replica) serveProbe(ctx context.Context, req *peerv1.ProbeRequest) (*peerv1.ProbeResponse, error) {
+	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
+		return nil, err
+	}
+	return deviations.ProbeShard(ctx, r.machine, req, r.node.clock.Now())
+}

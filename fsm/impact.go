@@ -1,0 +1,130 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// charger notes each finding at its instance and in the book of the shard, wherever the judge counts or withdraws the finding.
+// A consequence is not noted: its instance has the step that led to it, and its release is not to blame.
+type charger struct {
+	book impact.Book
+	// entry is nil in a trial, which lists no instances.
+	entry *moment
+	// lastID is the id of lastKey. A bad deploy brings the same deviation again and again.
+	lastKey ledger.Key
+	lastID  string
+}
+
+func (c *charger) active() bool { return c.entry != nil && c.entry.level >= feature.Impact }
+
+func (c *charger) keyOf(k ledger.Key) impact.Key {
+	if k != c.lastKey {
+		c.lastKey, c.lastID = k, k.ID()
+	}
+	return impact.Key{Namespace: k.Namespace, Spec: k.Spec, Deviation: c.lastID}
+}
+
+// releaseAt returns the release of a step, if the history has the step. in may be nil.
+func (in *instance) releaseAt(seq uint64) provenance.Release {
+	if in == nil || !in.history.has(seq) {
+		return ""
+	}
+	return in.history.at(seq).stamp.Release()
+}
+
+// noteRelease notes the release of a stored request. A release is seen when its step arrives, since a new release may report old
+// events. But a source or a log tells of the releases of the past, in any order.
+func (c *charger) noteRelease(spec SpecKey, req *request) {
+	if req.stamp == "" || !c.active() {
+		return
+	}
+	at := req.arrived
+	if req.sourced || req.fromLog {
+		at = min(cmp.Or(req.eventTime, at), at)
+	}
+	if release := req.stamp.Release(); release != "" {
+		c.book.NoteRelease(spec.Namespace, spec.Name, release, at)
+	}
+}
+
+// charge notes a finding. in is nil if there is no instance.
+func (c *charger) charge(in *instance, f impact.Finding) {
+	if in == nil {
+		c.book.Count(f)
+		return
+	}
+	in.involved = c.book.Charge(in.involved, f)
+}
+
+func (c *charger) stepFinding(spec SpecKey, in *instance, seq uint64, t model.Transition) impact.Finding {
+	key := ledger.Key{Namespace: spec.Namespace, Spec: spec.Name, Kind: ledger.Step, Transition: t}
+	return impact.Finding{Key: c.keyOf(key), Seq: seq, Release: in.releaseAt(seq)}
+}
+
+// chargeStep notes a deviating step. in is nil if the instance is gone.
+func (c *charger) chargeStep(spec SpecKey, in *instance, o occurrence) {
+	if c.active() {
+		f := c.stepFinding(spec, in, o.ref.Seq, o.t)
+		f.Happened, f.Stored = o.happened(), o.at
+		c.charge(in, f)
+	}
+}
+
+// withdrawStep is the inverse of chargeStep.
+func (c *charger) withdrawStep(in *instance, seq uint64, t model.Transition) {
+	if c.active() {
+		in.involved = c.book.Withdraw(in.involved, c.stepFinding(in.spec, in, seq, t))
+	}
+}
+
+// takeReport notes or withdraws the broken rule, the missed deadline or the timeout of a report that has its time.
+func (c *charger) takeReport(in *instance, r *statev1.ReportRecord) {
+	key, ok := ledger.KeyOf(r)
+	if !c.active() || !ok || key.Kind == ledger.Unchecked {
+		return
+	}
+	f := impact.Finding{Key: c.keyOf(key), Happened: ledger.Happened(r), Stored: r.Time}
+	if !r.GetFinding().GetExistingRows() {
+		f.Seq = r.GetStep().GetSeq()
+		f.Release = in.releaseAt(f.Seq)
+	}
+	if r.GetFinding().GetWithdrawn() {
+		in.involved = c.book.Withdraw(in.involved, f)
+	} else {
+		c.charge(in, f)
+	}
+}
+
+// chargeLost notes the lost step of a report that has its time. in is nil if the step has no instance.
+func (c *charger) chargeLost(in *instance, r *statev1.ReportRecord, st heldStep) {
+	key, _ := ledger.KeyOf(r)
+	if c.active() && key.Spec != "" {
+		c.charge(in, impact.Finding{Key: c.keyOf(key), Release: givenBy(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+	}
+}
+
+// noteEnd counts the end of an instance for its deviations.
+func (c *charger) noteEnd(in *instance, how impact.Ending) {
+	c.book.NoteEnd(in.spec.Namespace, in.spec.Name, in.involved, how)
+}
+
+// Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
+func (v *InstanceView) Story() impact.Story {
+	order := v.InOrder()
+	story := impact.Story{Meta: v.Meta, Involved: v.involved, Steps: make([]impact.Step, len(order))}
+	story.Retention = int64(v.spec.definition.GetPruneTimeout().AsDuration())
+	for i, seq := range order {
+		st := v.history.at(seq)
+		story.Steps[i] = impact.Step{
+			Transition: *st.t, Seq: seq, Happened: st.when(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.rare.GetCauses(),
+		}
+	}
+	return story
+}

@@ -1,0 +1,102 @@
+package diagnosis
+
+import (
+	"math"
+	"slices"
+
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// maxDifferences bounds the result of a comparison.
+	maxDifferences = 3
+	// falseAlarms bounds the probability that a comparison finds a difference where there is only chance.
+	falseAlarms = 0.01
+	// A trait is worth telling if minShare of the affected instances have it, and that is minLead more than of the others.
+	minShare, minLead = 0.2, 0.1
+)
+
+// Differences returns the traits that the affected instances have more often than chance explains, the clearest first.
+//
+// Each trait gets Fisher's exact test, with Bonferroni's correction for the number of traits. After the first, a trait must stand out
+// among instances that agree in the traits before it. So the replicas of a bad release are not named beside that release.
+func (s Study) Differences() (list []*spexv1.Difference) {
+	if !s.conclusive() {
+		return nil
+	}
+	pooled := slices.Concat(s.Affected, s.Others)
+	var traits []trait
+	for _, a := range attributesOf(pooled) {
+		traits = append(traits, a.traits(pooled)...)
+	}
+	tests := len(traits)
+	traits = slices.DeleteFunc(traits, func(t trait) bool {
+		share := t.in(s.Affected).share()
+		return share < minShare || share < t.in(s.Others).share()+minLead
+	})
+	strata := []Study{s}
+	for len(list) < maxDifferences {
+		best, found := clearest(traits, strata, falseAlarms/float64(tests*len(strata)))
+		if !found {
+			break
+		}
+		list = append(list, s.difference(best))
+		strata = divide(strata, best)
+		traits = slices.DeleteFunc(traits, func(t trait) bool { return t.attribute == best.attribute && t.relation != equal })
+	}
+	return list
+}
+
+func (s Study) conclusive() bool { return min(len(s.Affected), len(s.Others)) >= MinCompared }
+
+// clearest returns the trait that chance explains least in any stratum, if its probability is below a limit.
+func clearest(traits []trait, strata []Study, limit float64) (best trait, found bool) {
+	lowest := math.Log(limit)
+	for _, t := range traits {
+		for _, s := range strata {
+			if chance := logChance(t.in(s.Affected), t.in(s.Others)); chance < lowest {
+				lowest = chance
+				best, found = t, true
+			}
+		}
+	}
+	return best, found
+}
+
+// divide splits each stratum into the instances with a trait and those without.
+func divide(strata []Study, t trait) (parts []Study) {
+	for _, s := range strata {
+		for _, wanted := range []bool{true, false} {
+			agrees := func(p *peerv1.Profile) bool {
+				holds, known := t.holds(p)
+				return known && holds == wanted
+			}
+			parts = append(parts, Study{Affected: filter(s.Affected, agrees), Others: filter(s.Others, agrees)})
+		}
+	}
+	return parts
+}
+
+// logChance returns the logarithm of the probability that at least so many affected instances have a trait that has nothing to do
+// with being affected. It returns 0 unless they have it more often than the others.
+func logChance(affected, others fraction) float64 {
+	if others.of == 0 || affected.share() <= others.share() {
+		return 0
+	}
+	have := affected.have + others.have
+	logWays := func(k int) float64 { return logChoose(affected.of, k) + logChoose(others.of, have-k) }
+	seen := logWays(affected.have)
+	var tail float64
+	for k := affected.have; k <= min(have, affected.of); k++ {
+		tail += math.Exp(logWays(k) - seen)
+	}
+	return seen + math.Log(tail) - logChoose(affected.of+others.of, have)
+}
+
+func logChoose(n, k int) float64 { return logFactorial(n) - logFactorial(k) - logFactorial(n-k) }
+
+func logFactorial(n int) float64 {
+	v, _ := math.Lgamma(float64(n + 1))
+	return v
+}

@@ -1,0 +1,127 @@
+// Package diagnosis finds out what the instances of a deviation have in common, and which of their steps look like a race.
+//
+// It compares like with like, since any other difference would be true and useless. The offending step of an affected instance is
+// compared with a step of the same action in another instance. The step before a forbidden step is compared with the steps that have
+// led other instances into the same state.
+package diagnosis
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/triage"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// Offending returns the place in a story of the first step with a finding of an involvement, and the finding. The place is -1 if
+// the story has no such step.
+func Offending(story impact.Story, in *statev1.Involvement) (int, *statev1.Charge) {
+	for _, c := range in.GetCharges() {
+		if at := slices.IndexFunc(story.Steps, func(st impact.Step) bool { return st.Seq == c.Seq }); at >= 0 {
+			return at, c
+		}
+	}
+	return -1, nil
+}
+
+// Profiler describes instances for the comparison of one deviation.
+type Profiler struct {
+	Deviation *spexv1.DeviationInfo
+	// Action is that of the offending steps; see UsualAction. Only the profiles of unaffected instances need it.
+	Action string
+	// Now is in Unix nanoseconds.
+	Now int64
+}
+
+// Profile describes the instance with an identifier.
+func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
+	in := impact.Find(story.Involved, p.Deviation.GetId())
+	profile := &peerv1.Profile{Affected: in != nil, Meta: shortened(story.Meta)}
+	at, charge := Offending(story, in)
+	before := at - 1
+	if in == nil {
+		at, before = p.comparable(id, story)
+	}
+	if p.Deviation.GetKind() == triage.Timeout {
+		for at > 0 && story.Steps[at].From == story.Steps[at].To {
+			at--
+		}
+		before = at
+	}
+	if before >= 0 {
+		profile.StepBefore = story.Steps[before].Action
+	}
+	if at < 0 {
+		return profile
+	}
+	st := story.Steps[at]
+	profile.Action = st.Action
+	profile.Happened = st.Happened
+	profile.Data = shortened(st.Data.Map())
+	profile.Sender = st.Stamp.Sender()
+	// The correct instances of that time may be pruned, so that the releases and replicas of that time would get the blame.
+	if profile.Sender != nil && story.Retention > 0 && p.Now-st.Stored > story.Retention {
+		profile.Sender.Release, profile.Sender.Replica = "", ""
+	}
+	if charge != nil {
+		profile.Waited = charge.Happened - st.Happened
+		profile.Race = RaceAt(p.Deviation, story, at) != nil
+	}
+	return profile
+}
+
+// comparable returns the places of the steps of an unaffected instance that stand for the offending step and the step before it, or -1.
+func (p Profiler) comparable(id string, story impact.Story) (at, before int) {
+	pick := func(fits func(impact.Step) bool) int {
+		var places []int
+		for i, st := range story.Steps {
+			if fits(st) {
+				places = append(places, i)
+			}
+		}
+		if len(places) == 0 {
+			return -1
+		}
+		return places[xxhash.Sum64String(id)%uint64(len(places))]
+	}
+	d := p.Deviation
+	if d.GetKind() == triage.Timeout {
+		at = pick(func(st impact.Step) bool { return st.To == d.GetInstanceState() })
+		return at, at
+	}
+	at = pick(func(st impact.Step) bool { return st.Action == p.Action })
+	if d.GetKind() != triage.Step {
+		return at, at - 1
+	}
+	// Perhaps no correct instance has this action. Then what correct instances did in the same state is the closest thing.
+	leaves := pick(func(st impact.Step) bool { return st.From == d.GetTransition().GetFrom() })
+	if at < 0 {
+		at = leaves
+	}
+	if leaves >= 0 {
+		return at, leaves - 1
+	}
+	return at, pick(func(st impact.Step) bool { return st.To == d.GetTransition().GetFrom() })
+}
+
+// shortened returns fields with the beginnings of their values, so that a sample fits into a message.
+func shortened(fields map[string]string) map[string]string {
+	const maxValue = 64
+	short := make(map[string]string, len(fields))
+	for name, value := range fields {
+		short[name] = value
+		if len(value) > maxValue {
+			short[name] = provenance.Clean(value, maxValue) + "…"
+		}
+	}
+	return short
+}
+
+// isBeginning reports whether an action begins an instance.
+func isBeginning(action string) bool { return action == spec.Initialisation }

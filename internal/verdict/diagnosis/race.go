@@ -1,0 +1,67 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// raceWindow is how close two steps must be to look like a race.
+const raceWindow = time.Second
+
+// RaceAt returns the likely race of the offending step at a place of a story, or nil. It prefers a step with the same action, and
+// then the nearest one. A step that did not come in time has raced with nothing.
+func RaceAt(d *spexv1.DeviationInfo, story impact.Story, at int) *spexv1.Race {
+	if isDeadline(d) {
+		return nil
+	}
+	offending := story.Steps[at]
+	var race *spexv1.Race
+	var bestDistance time.Duration
+	for i, other := range story.Steps {
+		first, second := story.Steps[min(i, at)], story.Steps[max(i, at)]
+		apart := time.Duration(second.Happened - first.Happened).Abs()
+		ordered := isBeginning(first.Action) || slices.Contains(second.Causes, first.Seq)
+		if i == at || apart > raceWindow || ordered {
+			continue
+		}
+		distance := apart
+		if other.Action != offending.Action {
+			distance += raceWindow
+		}
+		from := rivals(first, second)
+		if from == "" || race != nil && distance >= bestDistance {
+			continue
+		}
+		bestDistance = distance
+		race = &spexv1.Race{Seq: other.Seq, Apart: durationpb.New(apart)}
+		race.Text = fmt.Sprintf("Likely a race: step %d (%s) and step %d (%s) came %d ms apart, from %s.",
+			first.Seq, first.Action, second.Seq, second.Action, apart.Milliseconds(), from)
+	}
+	return race
+}
+
+// rivals names the two replicas or transactions of two steps. It returns "" unless they are known to differ.
+func rivals(first, second impact.Step) string {
+	a, b := first.Stamp.Fields(), second.Stamp.Fields()
+	differ := func(x, y string) bool { return x != "" && y != "" && x != y }
+	switch {
+	case a.Transaction != "" && a.Transaction == b.Transaction:
+		return ""
+	case differ(a.Replica, b.Replica):
+		return "the replicas " + a.Replica + " and " + b.Replica
+	case differ(a.Transaction, b.Transaction):
+		return "the transactions " + a.Transaction + " and " + b.Transaction
+	}
+	return ""
+}
+
+func isDeadline(d *spexv1.DeviationInfo) bool {
+	return d.GetKind() == triage.Timeout || d.GetKind() == triage.RuleOverdue
+}

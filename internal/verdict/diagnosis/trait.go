@@ -1,0 +1,159 @@
+package diagnosis
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+)
+
+// The kinds of attributes and the relations of traits; see spexv1.Difference.
+const (
+	kindService    = "service"
+	kindRelease    = "release"
+	kindReplica    = "replica"
+	kindMeta       = "meta"
+	kindData       = "data"
+	kindStepBefore = "step_before"
+
+	equal   = "="
+	atLeast = ">="
+	below   = "<"
+	absent  = "absent"
+)
+
+// maxFields bounds the fields of metadata, and those of data, that a comparison looks at.
+const maxFields = 100
+
+// attribute is something by which instances are compared.
+type attribute struct{ kind, field string }
+
+// of returns the value that a profile has. A profile for which known is false counts for neither side.
+func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
+	switch a.kind {
+	case kindMeta:
+		return p.Meta[a.field], true
+	case kindData:
+		return p.Data[a.field], p.Action != ""
+	case kindService:
+		value = p.Sender.GetService()
+	case kindRelease:
+		value = p.Sender.GetRelease()
+	case kindReplica:
+		value = p.Sender.GetReplica()
+	case kindStepBefore:
+		value = p.StepBefore
+	}
+	return value, value != ""
+}
+
+// attributesOf returns the attributes of some profiles. Of two that explain the same, the earlier one says more.
+func attributesOf(profiles []*peerv1.Profile) []attribute {
+	list := []attribute{{kind: kindService}, {kind: kindRelease}, {kind: kindReplica}}
+	add := func(kind string, fields func(*peerv1.Profile) map[string]string) {
+		counts := map[string]int{}
+		for _, p := range profiles {
+			for name := range fields(p) {
+				counts[name]++
+			}
+		}
+		names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
+		for _, name := range names[:min(len(names), maxFields)] {
+			list = append(list, attribute{kind, name})
+		}
+	}
+	add(kindMeta, (*peerv1.Profile).GetMeta)
+	add(kindData, (*peerv1.Profile).GetData)
+	return append(list, attribute{kind: kindStepBefore})
+}
+
+// trait is a statement that is true of some instances.
+type trait struct {
+	attribute
+	relation, value string
+	// bound is the value as a number, for atLeast and below.
+	bound float64
+}
+
+func (t trait) holds(p *peerv1.Profile) (holds, known bool) {
+	value, known := t.of(p)
+	if t.relation == equal || t.relation == absent {
+		return value == t.value, known
+	}
+	n, isNumber := number(value)
+	return isNumber && (n >= t.bound) == (t.relation == atLeast), known
+}
+
+func number(text string) (float64, bool) {
+	n, err := strconv.ParseFloat(text, 64)
+	return n, err == nil && !math.IsNaN(n)
+}
+
+// traits returns the traits of an attribute that are worth a test. It does not look at which profiles are affected, so the number
+// of traits is the number of chances to be wrong.
+func (a attribute) traits(profiles []*peerv1.Profile) (list []trait) {
+	counts := map[string]int{}
+	for _, p := range profiles {
+		if value, known := a.of(p); known {
+			counts[value]++
+		}
+	}
+	if len(counts) < 2 {
+		return nil
+	}
+	values := slices.Sorted(maps.Keys(counts))
+	for _, value := range values {
+		switch {
+		case counts[value] < MinCompared:
+		case value == "":
+			list = append(list, trait{attribute: a, relation: absent})
+		default:
+			list = append(list, trait{attribute: a, relation: equal, value: value})
+		}
+	}
+	return append(list, a.ranges(values)...)
+}
+
+// ranges returns the traits that divide the distinct values of a field, if these are many numbers.
+func (a attribute) ranges(values []string) (list []trait) {
+	const parts = 10
+	var numbers []trait
+	for _, value := range values {
+		n, isNumber := number(value)
+		if isNumber {
+			numbers = append(numbers, trait{a, atLeast, value, n})
+		} else if value != "" {
+			return nil
+		}
+	}
+	if a.field == "" || len(numbers) < parts {
+		return nil
+	}
+	slices.SortStableFunc(numbers, func(x, y trait) int { return cmp.Compare(x.bound, y.bound) })
+	for i := 1; i < parts; i++ {
+		t := numbers[i*len(numbers)/parts]
+		list = append(list, t, trait{a, below, t.value, t.bound})
+	}
+	return list
+}
+
+// fraction says how many profiles have a trait, among those of which that is known.
+type fraction struct{ have, of int }
+
+func (t trait) in(profiles []*peerv1.Profile) (f fraction) {
+	for _, p := range profiles {
+		holds, known := t.holds(p)
+		if known {
+			f.of++
+		}
+		if known && holds {
+			f.have++
+		}
+	}
+	return f
+}
+
+func (f fraction) share() float64 { return float64(f.have) / float64(max(f.of, 1)) }

@@ -1,0 +1,177 @@
+// Package impact knows which instances and which releases a deviation concerns.
+//
+// An instance keeps its own deviations, so that they follow it through splits, migrations and restores, and outlast a history that
+// is cut. The Book of a shard keeps what must outlast the instances: the findings by release, when each release was first seen, and
+// how many affected instances are gone. Like the ledger, a book has a meaning only in the sum of all shards.
+//
+// All of this is replicated state, so a change of any result raises the feature level.
+package impact
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/sys/sorted"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// MaxDeviations bounds the deviations of one specification in a book. The rarest make room.
+const MaxDeviations = 2000
+
+// Key names a record of a book. Without a deviation, it names the releases of the specification.
+type Key struct{ Namespace, Spec, Deviation string }
+
+func keyOf(r *statev1.ImpactRecord) Key { return Key{r.Namespace, r.Spec, r.Deviation} }
+
+func (k Key) record() *statev1.ImpactRecord {
+	return &statev1.ImpactRecord{Namespace: k.Namespace, Spec: k.Spec, Deviation: k.Deviation}
+}
+
+func (k Key) ofSpec() Key { return Key{Namespace: k.Namespace, Spec: k.Spec} }
+
+// Book has the records of a shard. The caller must guard it with a lock.
+type Book struct {
+	records sorted.Tree[*statev1.ImpactRecord]
+	// unshared has the records that no snapshot refers to, and that may change in place.
+	unshared map[Key]*statev1.ImpactRecord
+	// deviations counts the deviations of each specification. It is computed from records.
+	deviations map[Key]int
+}
+
+// NewBook returns an empty book.
+func NewBook() Book {
+	less := func(a, b *statev1.ImpactRecord) bool {
+		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Spec, b.Spec), strings.Compare(a.Deviation, b.Deviation)) < 0
+	}
+	return Book{sorted.New(less), map[Key]*statev1.ImpactRecord{}, map[Key]int{}}
+}
+
+// Get returns a copy of a record, or nil. It is the only method that a lock for reading allows.
+func (b Book) Get(k Key) *statev1.ImpactRecord {
+	r, _ := b.records.Get(k.record())
+	return proto.CloneOf(r)
+}
+
+// Set replaces the record with the same key. The book never changes r.
+func (b Book) Set(r *statev1.ImpactRecord) {
+	delete(b.unshared, keyOf(r))
+	if _, replaced := b.records.Set(r); !replaced && r.Deviation != "" {
+		b.deviations[keyOf(r).ofSpec()]++
+	}
+}
+
+// edit returns a record for the caller to change. It adds the record if there is none.
+func (b Book) edit(k Key) *statev1.ImpactRecord {
+	if r := b.unshared[k]; r != nil {
+		return r
+	}
+	r := b.Get(k)
+	if r == nil {
+		if k.Deviation != "" && b.deviations[k.ofSpec()] >= MaxDeviations {
+			b.makeRoom(k.ofSpec())
+		}
+		r = Key{strings.Clone(k.Namespace), strings.Clone(k.Spec), k.Deviation}.record()
+	}
+	b.Set(r)
+	b.unshared[keyOf(r)] = r
+	return r
+}
+
+// of lists the records of a specification.
+func (b Book) of(spec Key) (list []*statev1.ImpactRecord) {
+	b.records.Ascend(spec.record(), func(r *statev1.ImpactRecord) bool {
+		if keyOf(r).ofSpec() != spec {
+			return false
+		}
+		list = append(list, r)
+		return true
+	})
+	return list
+}
+
+// makeRoom forgets a tenth of the deviations of a specification.
+func (b Book) makeRoom(spec Key) {
+	const kept = MaxDeviations * 9 / 10
+	all := slices.DeleteFunc(b.of(spec), func(r *statev1.ImpactRecord) bool { return r.Deviation == "" })
+	slices.SortStableFunc(all, func(x, y *statev1.ImpactRecord) int { return cmp.Compare(y.Noted, x.Noted) })
+	b.remove(all[kept:])
+	b.deviations[spec] = kept
+}
+
+func (b Book) remove(list []*statev1.ImpactRecord) {
+	for _, r := range list {
+		b.records.Delete(r)
+		delete(b.unshared, keyOf(r))
+	}
+}
+
+// Forget removes the records of a specification.
+func (b Book) Forget(namespace, name string) {
+	spec := Key{Namespace: namespace, Spec: name}
+	b.remove(b.of(spec))
+	delete(b.deviations, spec)
+}
+
+// Pinned returns the records in order as they are now, for use without the lock.
+func (b Book) Pinned() iter.Seq[*statev1.ImpactRecord] {
+	clear(b.unshared)
+	return b.records.Copy().Scan
+}
+
+// Add adds the record of another shard.
+func (b Book) Add(r *statev1.ImpactRecord) {
+	sum := b.edit(keyOf(r))
+	sum.Noted += r.Noted
+	sum.Pruned += r.Pruned
+	sum.Deleted += r.Deleted
+	sum.Erased += r.Erased
+	sum.ForgottenThrough = max(sum.ForgottenThrough, r.ForgottenThrough)
+	for _, release := range r.Releases {
+		addRelease(sum, release)
+	}
+}
+
+// NoteRelease notes that a release has taken a step of a specification, at a time in Unix nanoseconds.
+func (b Book) NoteRelease(namespace, spec string, release provenance.Release, at int64) {
+	r := b.edit(Key{Namespace: namespace, Spec: spec})
+	seen := useRelease(r, string(release))
+	seen.LastTime = max(seen.LastTime, at)
+	if seen.FirstTime != 0 {
+		return
+	}
+	// The steps of one log entry have the same time, and their releases still need an order.
+	for slices.ContainsFunc(r.Releases, func(o *statev1.ReleaseRecord) bool { return o.FirstTime == at }) {
+		at++
+	}
+	seen.FirstTime = at
+}
+
+// Ending is how an instance has ended.
+type Ending uint8
+
+// The endings.
+const (
+	Pruned Ending = iota
+	Deleted
+	Erased
+)
+
+// NoteEnd counts the end of an instance for each of its deviations.
+func (b Book) NoteEnd(namespace, spec string, involved *statev1.Involvements, how Ending) {
+	for _, in := range involved.GetList() {
+		r := b.edit(Key{namespace, spec, in.Deviation})
+		switch how {
+		case Pruned:
+			r.Pruned++
+		case Deleted:
+			r.Deleted++
+		case Erased:
+			r.Erased++
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package ledger
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/model"
+)
+
+// The names of the kinds of deviations. They are part of the ids.
+const (
+	NameStep        = "step"
+	NameRuleBroken  = "rule_broken"
+	NameRuleOverdue = "rule_overdue"
+	NameTimeout     = "timeout"
+	NameLost        = "lost"
+	NameUnlisted    = "unlisted"
+)
+
+// IDBytes is the length of an id. Among 10,000 deviations, two share one in about one case of 20,000.
+const IDBytes = 5
+
+// ID returns the id of the deviation that a key stands for, in any version and namespace. Users and shards keep ids, so they never change.
+func (k Key) ID() string {
+	t := k.Transition
+	return IDOf(k.Spec, k.KindName(), k.Rule, t.From, t.Action, t.To, strconv.Itoa(int(k.Reason)))
+}
+
+// IDOf returns the id for some names, in hexadecimal digits.
+func IDOf(names ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(names, "\x00")))
+	return hex.EncodeToString(sum[:IDBytes])
+}
+
+// KindName returns the kind of the deviation that a key stands for.
+func (k Key) KindName() string {
+	switch k.Kind {
+	case Broken:
+		return NameRuleBroken
+	case Overdue:
+		return NameRuleOverdue
+	case Timeout:
+		return NameTimeout
+	case Lost:
+		return NameLost
+	}
+	if k.Transition == (model.Transition{}) {
+		return NameUnlisted
+	}
+	return NameStep
+}

@@ -1,0 +1,141 @@
+// Package provenance says where a step came from: its sender, its transaction and its trace.
+//
+// These values only describe a step. So a value that is too long is cut, and never makes Spex refuse the step.
+package provenance
+
+import (
+	"cmp"
+	"strings"
+	"unicode/utf8"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const (
+	// MaxName bounds the bytes of a service, a release, a replica, and the id of a trace or a transaction.
+	MaxName = 128
+	// MaxChanges bounds the bytes of the changes of a transaction.
+	MaxChanges = 256
+)
+
+// separator stands between the fields of a Stamp.
+const separator = "\x00"
+
+// Stamp has the provenance of a step in one string, so that a step needs a single allocation for it. It is empty if nothing is known.
+// Logs and snapshots have this form: service, release, replica, changes, transaction and trace, with a zero byte between them.
+// The methods take any string.
+type Stamp string
+
+// Fields has the values of a Stamp.
+type Fields struct {
+	Service, Release, Replica, Changes, Transaction, Trace string
+}
+
+// Of returns the stamp for the fields of a request.
+func Of(sender *typesv1.Sender, trace string, tx *typesv1.Transaction) Stamp {
+	if sender == nil && trace == "" && tx == nil {
+		return ""
+	}
+	return Fields{
+		Service: Clean(sender.GetService(), MaxName), Release: Clean(sender.GetRelease(), MaxName), Replica: Clean(sender.GetReplica(), MaxName),
+		Changes: Clean(tx.GetChanges(), MaxChanges), Transaction: Clean(tx.GetId(), MaxName), Trace: Clean(trace, MaxName),
+	}.stamp()
+}
+
+func (f Fields) stamp() Stamp {
+	if f == (Fields{}) {
+		return ""
+	}
+	return Stamp(f.Service + separator + f.Release + separator + f.Replica + separator + f.Changes + separator + f.Transaction + separator + f.Trace)
+}
+
+// Clean returns up to limit bytes of a text, as UTF-8 with a space in place of each control character.
+func Clean(text string, limit int) string {
+	if !isPlain(text) {
+		text = strings.Map(withoutControl, text)
+	}
+	if len(text) <= limit {
+		return text
+	}
+	for !utf8.RuneStart(text[limit]) {
+		limit--
+	}
+	return text[:limit]
+}
+
+func isPlain(text string) bool {
+	for i := range len(text) {
+		if text[i]-' ' > '~'-' ' {
+			return false
+		}
+	}
+	return true
+}
+
+func withoutControl(r rune) rune {
+	if r < ' ' || r >= 0x7f && r < 0xa0 {
+		return ' '
+	}
+	return r
+}
+
+// Fields returns the values of a stamp.
+func (s Stamp) Fields() (f Fields) {
+	rest := string(s)
+	f.Service, rest, _ = strings.Cut(rest, separator)
+	f.Release, rest, _ = strings.Cut(rest, separator)
+	f.Replica, rest, _ = strings.Cut(rest, separator)
+	f.Changes, rest, _ = strings.Cut(rest, separator)
+	f.Transaction, f.Trace, _ = strings.Cut(rest, separator)
+	return f
+}
+
+// Sender returns nil if the stamp names no sender.
+func (s Stamp) Sender() *typesv1.Sender {
+	f := s.Fields()
+	if cmp.Or(f.Service, f.Release, f.Replica) == "" {
+		return nil
+	}
+	return &typesv1.Sender{Service: f.Service, Release: f.Release, Replica: f.Replica}
+}
+
+// Transaction returns nil if the stamp names no transaction.
+func (s Stamp) Transaction() *typesv1.Transaction {
+	f := s.Fields()
+	if cmp.Or(f.Transaction, f.Changes) == "" {
+		return nil
+	}
+	return &typesv1.Transaction{Id: f.Transaction, Changes: f.Changes}
+}
+
+// Or completes a stamp with the sender, the transaction and the trace that only another stamp has.
+func (s Stamp) Or(other Stamp) Stamp {
+	f, o := s.Fields(), other.Fields()
+	if s.Sender() == nil {
+		f.Service, f.Release, f.Replica = o.Service, o.Release, o.Replica
+	}
+	if s.Transaction() == nil {
+		f.Transaction, f.Changes = o.Transaction, o.Changes
+	}
+	f.Trace = cmp.Or(f.Trace, o.Trace)
+	return f.stamp()
+}
+
+// Release is a release together with its service, in the form of the first two fields of a Stamp.
+type Release string
+
+// Release returns "" if the stamp names no release. The result shares the memory of the stamp.
+func (s Stamp) Release() Release {
+	service, rest, _ := strings.Cut(string(s), separator)
+	name, _, _ := strings.Cut(rest, separator)
+	if name == "" {
+		return ""
+	}
+	return Release(s[:len(service)+len(separator)+len(name)])
+}
+
+// Service returns the service of a release, which may be empty.
+func (r Release) Service() string { return Stamp(r).Fields().Service }
+
+// Name returns the release without its service.
+func (r Release) Name() string { return Stamp(r).Fields().Release }

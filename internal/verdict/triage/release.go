@@ -1,0 +1,85 @@
+package triage
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/provenance"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Named returns the releases with a name, of any service.
+func Named(releases []*statev1.ReleaseRecord, name string) []*statev1.ReleaseRecord {
+	return slices.DeleteFunc(slices.Clone(releases), func(r *statev1.ReleaseRecord) bool { return provenance.Release(r.Release).Name() != name })
+}
+
+// fix is a decision that names the release with the fix. Names of releases have no order, so the order is that in which they were
+// first seen.
+type fix struct {
+	decision *statev1.Decision
+	// all has the releases of the specification, and faulty those of the deviation. Either may be nil.
+	all, faulty *statev1.ImpactRecord
+}
+
+// judge reports whether a deviation is back, and adds the reason to its triage. afterMark says whether it has happened since the decision.
+func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
+	d.Triage.ReleaseUnseen = true
+	if f.faulty == nil { // nothing tells which releases the findings have
+		d.Triage.ReleaseUnseen = f.all != nil && f.since("", FirstAt(d)) == 0
+		return afterMark
+	}
+	var newest int64
+	for _, r := range f.faulty.Releases {
+		release := provenance.Release(r.Release)
+		since := f.since(release.Service(), FirstAt(d))
+		if since != 0 {
+			d.Triage.ReleaseUnseen = false
+		}
+		// A list may leave out the findings that have not settled.
+		if r.Findings <= 0 || r.FirstTime > nanos(d.LastStoredTime) {
+			continue
+		}
+		hasFix := release.Name() == f.decision.Release || since != 0 && f.firstSeen(r) > since
+		switch {
+		case release == "":
+			back = back || afterMark && r.LastTime > f.decision.Time
+		case hasFix && (newest == 0 || r.LastTime > newest):
+			back = true
+			newest = r.LastTime
+			d.Triage.BackInRelease = release.Name()
+		}
+	}
+	return back
+}
+
+// since returns when the fix was first seen for the steps of a service, or 0 if it was not. The release of another service counts
+// only if it is younger than the deviation, which began at a time: two services may well use the same numbers.
+func (f fix) since(service string, began int64) int64 {
+	var own, others []int64
+	for _, r := range slices.Concat(Named(f.all.GetReleases(), f.decision.Release), f.decision.ReleaseSeen) {
+		if provenance.Release(r.Release).Service() == service {
+			own = append(own, r.FirstTime)
+		} else if r.FirstTime >= began {
+			others = append(others, r.FirstTime)
+		}
+	}
+	switch {
+	case len(own) > 0:
+		return slices.Min(own)
+	case len(others) > 0:
+		return slices.Min(others)
+	case f.all.GetForgottenThrough() > f.decision.Time: // the release may have come and gone since
+		return f.all.GetForgottenThrough()
+	}
+	return 0
+}
+
+// firstSeen returns when a release with findings took its first step, as far as that is known.
+func (f fix) firstSeen(faulty *statev1.ReleaseRecord) int64 {
+	for _, r := range f.all.GetReleases() {
+		if r.Release == faulty.Release {
+			return min(r.FirstTime, faulty.FirstTime)
+		}
+	}
+	return min(f.all.GetForgottenThrough(), faulty.FirstTime)
+}
