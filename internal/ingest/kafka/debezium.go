@@ -133,6 +133,7 @@ func (d *debezium) read(c *change, tr *trail) (record source.Record, before, aft
 	} else {
 		t.changed()
 		record.EventID, record.Database = c.id(tr), c.database()
+		record.Transaction.ID = c.origin.Get("txId").String()
 	}
 	types := d.columnsOf(c.schema)
 	if before, err = types.row(c.before); err != nil {

@@ -127,11 +127,16 @@ type Record struct {
 	Time time.Time
 	// Database is set, by DatabaseOf, if the record is a change of a database and Time is that of its commit, to the microsecond.
 	Database uint32
+	// Transaction is that of a change of a database, as far as the source knows it.
+	Transaction Transaction
 	// Incomplete says what the record lacks of the Needs. It is mapped as it is, and counted as not checked.
 	Incomplete string
 	// Doubt is set for a change within a gap. A Resync of every entity follows.
 	Doubt Doubt
 }
+
+// Transaction has the fields of a typesv1.Transaction.
+type Transaction struct{ ID, Changes string }
 
 // Doubt says whether the instances of a change may lack an earlier one. Steps that cannot be judged for that are not sent, and
 // their record counts as not checked.
