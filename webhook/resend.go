@@ -53,7 +53,22 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 		}
 		tr, a := t.GetTransition(), w.format.AlertAbout(t)
 		until := a.Message.Time.Add(2 * w.cfg.Every) // also if withdrawals have ended it: an instance may have missed that
-		w.alerts.active[alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}] = &activeAlert{a, until, time.Unix(0, t.GetSeen().GetLastTime())}
+		key := alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}
+		if old := w.alerts.active[key]; old != nil {
+			a.Message.Diagnosis = old.Message.Diagnosis
+		}
+		w.alerts.active[key] = &activeAlert{a, until, time.Unix(0, t.GetSeen().GetLastTime())}
+	}
+}
+
+// keepDiagnosis gives the diagnosis of a message to its alert. Otherwise the next request with all alerts would remove it.
+func (a *alerts) keepDiagnosis(m *format.Message) {
+	for _, active := range a.active {
+		if active.Message.Namespace == m.Namespace && active.Message.Deviation == m.Deviation {
+			next := *active.Message // a request may be reading the message
+			next.Diagnosis = m.Diagnosis
+			active.Message = &next
+		}
 	}
 }
 

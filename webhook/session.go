@@ -53,8 +53,9 @@ type session struct {
 
 // result is the end of a request to the receiver.
 type result struct {
-	number uint64
-	err    error
+	number  uint64
+	err     error
+	message *format.Message
 }
 
 // lead counts reports and sends messages until this node no longer leads the catalog.
@@ -112,7 +113,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 	defer timer.Stop()
 	for w.cluster.LeadsCatalog() {
 		now := w.cfg.now()
-		w.countSettled(w.settling.look(ctx, tasks, w.cluster, now), now)
+		w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, now), now)
 		if w.digest.Compose(now) || !w.keepBy.IsZero() && !now.Before(w.keepBy) {
 			if err := w.keep(ctx); err != nil {
 				return err
@@ -124,9 +125,9 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 		timer.Reset(w.pause(now))
 		select {
 		case r := <-w.news:
-			w.take(r)
+			w.take(ctx, r)
 		case a := <-w.settling.answers:
-			w.takeAnswer(a)
+			w.takeAnswer(ctx, a)
 		case p := <-w.posted:
 			w.settle(p)
 		case err := <-w.alerts.sent:
@@ -144,7 +145,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 }
 
 // take counts the reports of a response.
-func (w *session) take(r *spexv1.WatchResponse) {
+func (w *session) take(ctx context.Context, r *spexv1.WatchResponse) {
 	now := w.cfg.now()
 	if w.digest.State().GetCursor() == "" {
 		w.keepWithin(now, 0) // whatever happens from here on is told, whoever leads
@@ -152,9 +153,10 @@ func (w *session) take(r *spexv1.WatchResponse) {
 	if len(r.GetGaps()) > 0 {
 		w.settling.gap = now
 	}
+	states := releaseStates{}
 	for _, report := range r.GetReports() {
 		if !w.settling.takes(report, now) {
-			w.count(report, now)
+			w.count(ctx, report, states, now)
 		}
 		if report.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
 			w.alerts.resendSoon(now)
@@ -168,19 +170,20 @@ func (w *session) take(r *spexv1.WatchResponse) {
 }
 
 // takeAnswer counts the findings that have settled by a list of deviations.
-func (w *session) takeAnswer(a answer) {
+func (w *session) takeAnswer(ctx context.Context, a answer) {
 	if a.err != nil {
 		w.log.Debug("could not ask which findings have settled; the node tries again", "error", a.err)
 	}
 	now := w.cfg.now()
-	w.countSettled(w.settling.learn(a, now), now)
+	w.countSettled(ctx, w.settling.learn(a, now), now)
 }
 
 // countSettled counts findings that have waited.
-func (w *session) countSettled(list []*settle.Held, now time.Time) {
+func (w *session) countSettled(ctx context.Context, list []*settle.Held, now time.Time) {
+	states := releaseStates{}
 	for _, h := range list {
 		for range h.Count {
-			w.count(h.Report, now)
+			w.count(ctx, h.Report, states, now)
 			h.Report.Seq++ // the digest counts a step once
 		}
 		w.keepWithin(now, keepEvery)
@@ -188,11 +191,14 @@ func (w *session) countSettled(list []*settle.Held, now time.Time) {
 }
 
 // count gives a report to the digest, unless nobody is told about it.
-func (w *session) count(r *spexv1.Report, now time.Time) {
+func (w *session) count(ctx context.Context, r *spexv1.Report, states releaseStates, now time.Time) {
 	var state string
 	var decided time.Time
 	if w.cfg.Decisions != nil && r.GetDeviationId() != "" {
 		state, decided = w.cfg.Decisions.StateOf(r, now)
+	}
+	if decisions, ok := w.cfg.Decisions.(releaseDecisions); ok && decisions.NamesRelease(r) {
+		state = states.of(ctx, w.cluster, r)
 	}
 	// The withdrawal of a finding that nobody was told about is no news.
 	untold := r.GetFinding().GetRevised() && (state == triage.Fixed || w.settling.mayBeUntold(r, now)) && !w.digest.Counted(r)
@@ -272,13 +278,17 @@ func (w *session) send(ctx context.Context, tasks *sync.WaitGroup, now time.Time
 	w.busy = true
 	w.trackAlerts(t)
 	number, message := t.GetMessage().GetNumber(), w.format.About(t)
-	tasks.Go(func() { w.posted <- result{number, w.receiver.post(ctx, w.format, message)} })
+	tasks.Go(func() {
+		message.Diagnosis = w.diagnose(ctx, w.cluster, message)
+		w.posted <- result{number, w.receiver.post(ctx, w.format, message), message}
+	})
 }
 
 // settle learns how a request ended.
 func (w *session) settle(p result) {
 	now := w.cfg.now()
 	w.busy = false
+	w.alerts.keepDiagnosis(p.message)
 	if p.err == nil {
 		if w.tries.accepted(p.number) {
 			w.log.Info("the receiver accepts notifications again")

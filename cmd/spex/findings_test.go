@@ -67,6 +67,15 @@ func ruleSession(s session) {
 	s.says("deviations mark open 7661f72f60", 0)
 	s.says("deviations --fail-on-deviation", 1)
 	s.says("changes", 0, "deviation marked known", "ticket 7")
+	s.says("deviations assign payments 7661f72f60", 0, "is open", "assigned to payments")
+	s.says("deviations mark fixed 7661f72f60 --release 4.2", 0, "is fixed", "no step of release 4.2 has arrived yet; assigned to payments")
+	s.says("deviations mark open 7661f72f60 --release 4.2", 2, "only a fixed deviation has a release")
+	s.says("changes", 0, "deviation assigned", "in release 4.2")
+	s.says("deviations 7661f72f60", 0, "too few", "to list instances: spex deviations instances 7661f72f60")
+	s.says("deviations 7661f72f60 -o json", 0, `"diagnosis"`, "too few")
+	s.says("deviations instances 7661f72f60", 0, "INSTANCE STATE STEP", "None was pruned")
+	s.says("deviations instances 7661f72f60 --csv", 0, "instance,state,time", ",3,book,")
+	s.says("deviations instances 0000000000", 3, "has no deviation 0000000000")
 }
 
 func replayRulesSession(s session) {

@@ -208,6 +208,8 @@ var hostileCommands = map[string][]string{
 	"spex cluster transfer":     {"1", "n1"},
 	"spex cluster upgrade":      {},
 	"spex deviations":           {},
+	"spex deviations assign":    {"me", "0123456789"},
+	"spex deviations instances": {"0123456789"},
 	"spex deviations mark":      {"fixed", "0123456789"},
 	"spex namespaces":           {},
 	"spex diff":                 {"FILE", "MODEL"},

@@ -43,6 +43,8 @@ var jsonCommands = []jsonSection{
 		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
 	{"deviations --summary", "model.summaryJSON", ""},
 	{"deviations mark", "model.markedJSON", ""},
+	{"deviations assign", "model.markedJSON", ""},
+	{"deviations instances", "model.affectedListJSON", ""},
 	{"namespaces", "[]spec.namespaceJSON", ""},
 	{"watch", "watch.WatchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
 	{"attach", "attach.attachJSON", ""},

@@ -86,6 +86,8 @@ export const api = {
   history: (name, fields, signal) => call('GET', `${at('models', name)}/history${query(fields)}`, null, signal),
   changes: (fields, signal) => call('GET', `${space()}/changes${query(fields)}`, null, signal),
   deviations,
+  diagnosis: (id, signal) => call('GET', `${at('deviations', id)}/diagnosis`, null, signal),
+  affected: (id, fields, signal) => call('GET', `${at('deviations', id)}/instances${query(fields)}`, null, signal),
   accept: (name, body) => call('POST', `${at('models', name)}/accept`, body),
   mark: body => call('POST', `${space()}/deviations:mark`, body),
   namespaces: () => call('GET', 'v1/namespaces'),

@@ -1,4 +1,4 @@
-// The form that sets the state of a deviation, and accepts a step into a learned model.
+// The form that sets the state and the owner of a deviation, and accepts a step into a learned model.
 
 import { h, name } from './dom.js';
 import { api } from './api.js';
@@ -51,8 +51,9 @@ export function decision(d, caller, acceptInto) {
     answer.replaceChildren(h(`div.${kind}`, null, text));
   };
   const note = h('textarea', { rows: 2, maxlength: 1000, name: 'note' });
-  const owner = h('input', { maxlength: 250, autocomplete: 'name', name: 'owner', value: lastOwner.get() || (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '') });
+  const owner = h('input', { maxlength: 250, autocomplete: 'name', name: 'owner', value: d.triage?.owner || lastOwner.get() || (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '') });
   const until = h('input', { type: 'date', name: 'until' });
+  const release = h('input', { maxlength: 128, name: 'release', placeholder: 'optional' });
   const filled = required => {
     note.required = owner.required = required;
     if (!form.reportValidity()) return null;
@@ -63,17 +64,30 @@ export function decision(d, caller, acceptInto) {
     const given = filled(state === 'known');
     if (!given) return;
     try {
-      const result = await api.mark({ ...given, ids: [d.id], state, until: state === 'known' ? given.until : undefined });
-      say('done', `Marked as ${state}. ${effects[state]}`);
+      const fixedIn = state === 'fixed' && release.value.trim() || undefined;
+      const result = await api.mark({ ...given, ids: [d.id], state, release: fixedIn, until: state === 'known' ? given.until : undefined });
+      say('done', `Marked as ${state}. ${fixedIn ? 'If it happens in that release or a later one, it is back.' : effects[state]}`);
       [marked] = [...result.deviations, ...result.blind_spots || []];
-      note.value = until.value = '';
+      note.value = until.value = release.value = '';
       reload();
     } catch (problem) {
       say('violates', h('b', null, 'Not marked. '), name(sentence(problem.message)));
     }
   };
-  const form = h('form.decision', { 'data-key': 'decision', 'data-own': `${d.id} ${acceptInto}`, onsubmit: e => e.preventDefault() }, h('h2', null, 'Set its state'),
-    field('Note', note), h('div.pair', null, field('Owner', owner), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
+  const assign = async () => {
+    const given = filled(false);
+    if (!given) return;
+    try {
+      await api.mark({ ids: [d.id], assign: true, owner: given.owner });
+      say('done', given.owner ? ['Assigned to ', name(given.owner), '.'] : 'It has no owner now.', ' Its state is unchanged.');
+      reload();
+    } catch (problem) {
+      say('violates', h('b', null, 'Not assigned. '), name(sentence(problem.message)));
+    }
+  };
+  const form = h('form.decision', { 'data-key': 'decision', 'data-own': `${d.id} ${acceptInto}`, onsubmit: e => e.preventDefault() }, h('h2', null, 'Triage'),
+    h('div.owner', null, field('Owner', owner), button('Assign', assign)), field('Note', note),
+    h('div.pair', null, d.marks ? null : field('Fixed in release', release), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
     h('small', null, 'A known deviation needs a note and an owner.'),
     h('div.buttons', null, !d.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null, button('Mark as known', () => mark('known')), button('Mark as open', () => mark('open'))),
     acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);

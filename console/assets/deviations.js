@@ -2,7 +2,7 @@
 
 import { h, svg, name } from './dom.js';
 import { ago, count, moment, number } from './format.js';
-import { consequences, instanceLink, link, specLink, step, table } from './parts.js';
+import { author, consequences, instanceLink, link, specLink, step, table } from './parts.js';
 
 export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Missed deadline', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
 export const unsettled = ['back', 'open'];
@@ -49,15 +49,20 @@ export function course(d, periods, { width = 96, height = 24 } = {}) {
     }));
 }
 
-// decided says in a sentence what was last decided about a deviation.
-export function decided({ triage: t, state }) {
-  if (!t) return null;
-  const again = state === 'back' ? ' It has happened again since.' : null;
+function lastDecision(t, state) {
+  const again = t.back_in_release ? [' It has happened in release ', name(t.back_in_release), '.'] : state === 'back' ? ' It has happened again since.' : null;
   if (Number(t.by_version)) return [`Version ${t.by_version}, applied `, ago(t.time), ', no longer forbids it.', again];
-  const who = t.owner || (t.principal === 'anonymous' ? '' : t.principal.replace(/^[a-z]+:/, ''));
-  return [h('b', null, name(who || 'Somebody')), ` marked it as ${t.state} `, ago(t.time), t.until ? `, until ${moment(t.until)}` : null,
-    t.note ? [': ', h('q', null, name(t.note))] : null, '.', again];
+  return [author(t.principal), ` marked it as ${t.state} `, t.release ? ['in release ', name(t.release), ', '] : null, ago(t.time), t.until ? `, until ${moment(t.until)}` : null,
+    t.note ? [': ', h('q', null, name(t.note))] : null, '.', again, t.release_unseen ? ' No step of that release has arrived yet.' : null];
 }
+
+function ownership(t) {
+  const owner = h('b', null, name(t.owner));
+  return t.assigned_time ? [author(t.assigned_by), ' assigned it to ', owner, ' ', ago(t.assigned_time), '.'] : ['Its owner is ', owner, '.'];
+}
+
+// decided says who last decided what about a deviation, and who owns it.
+export const decided = ({ triage: t, state }) => t ? [t.state ? lastDecision(t, state) : null, t.owner ? [' ', ownership(t)] : null] : null;
 
 const row = (d, periods) => ({
   key: d.id, class: lookOf(d),

@@ -12,6 +12,7 @@ import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
 import * as deviation from './pages/deviation.js';
+import * as affected from './pages/affected.js';
 import * as instances from './pages/instances.js';
 import * as instance from './pages/instance.js';
 import * as cluster from './pages/cluster.js';
@@ -24,6 +25,7 @@ function where() {
   const [path, query] = (location.hash.slice(2) || '').split('?');
   const params = { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query || '')) };
   const [first, second, third] = params.path;
+  if (first === 'deviations' && third === 'instances') return { page: affected, params, tab: 'overview' };
   const page = first === 'specifications' ? ['deviation', 'rule'].includes(third) ? deviation : second ? specification : specifications
     : first === 'deviations' && second ? deviation : first === 'instances' ? second ? instance : instances : first === 'cluster' ? cluster : overview;
   return { page, params, tab: page !== deviation && ['specifications', 'instances', 'cluster'].includes(first) ? first : 'overview' };

@@ -77,20 +77,25 @@ const verbOf = action => verbs[action] || action.replace(/^(\w+) (\w+ed)$/, '$2 
 // detailOf takes the detail of a change apart.
 function detailOf({ action, detail }) {
   const [, state] = /^deviation marked (\w+)$/.exec(action) || [];
-  if (!state) {
+  if (!state && action !== 'deviation assigned') {
     const [, version, owner, reason] = /^(version \d+)(?:, \d+ transitions?, for ([^]*?): ([^]*))?$/.exec(detail) || [];
     return { verb: verbOf(action), owner, reason, rest: owner ? '' : version || detail };
   }
-  const [, id, others, until, owner, reason] = /^(\w+)([\w ]*)(?:, until (\S+Z))?(?:, for ([^]*?))?(?:: ([^]*))?$/.exec(detail) || [];
-  return { verb: ['marked ', id && !others ? h('a', { href: link(['deviations', id]) }, 'a deviation') : 'deviations'], after: ` as ${state}${until ? ` until ${moment(until)}` : ''}`, owner, reason };
+  const [, id, others, release, until, owner, reason] = /^(\w+)([\w ]*)(?:, in release ([^]*?))?(?:, until (\S+Z))?(?:, for ([^]*?))?(?:: ([^]*))?$/.exec(detail) || [];
+  const what = id && !others ? h('a', { href: link(['deviations', id]) }, 'a deviation') : 'deviations';
+  if (!state) return { verb: ['assigned ', what], after: [' to ', name(owner || 'nobody')] };
+  return { verb: ['marked ', what], after: [` as ${state}`, release ? [' in release ', name(release)] : null, until ? ` until ${moment(until)}` : null], owner, reason };
 }
 
-// change is a line about who changed what; see ListChanges. A decision is that of the one who answers for it.
+// author names the caller who did something. A cluster without tokens does not know its callers.
+export const author = principal => h('b', null, name(principal && principal !== 'anonymous' ? principal.replace(/^[a-z]+:/, '') : 'Somebody'));
+
+// change is a line about who changed what; see ListChanges.
 export const change = (c, where = true) => {
-  const caller = c.principal === 'anonymous' ? '' : c.principal.replace(/^[a-z]+:/, ''), { verb, after, owner, reason, rest } = detailOf(c);
+  const { verb, after, owner, reason, rest } = detailOf(c);
   const of = where && c.subject ? [c.namespace && !c.action.startsWith('specification') ? ' of ' : ' ', c.namespace ? h('a', { href: specLink(c.subject) }, name(c.subject)) : name(c.subject)] : null;
-  return h('li', { 'data-key': `${c.time} ${c.action} ${c.subject}` }, ago(c.time), h('div', null, h('b', null, name(owner || caller || 'Somebody')), ' ', verb, of, after,
-    reason ? [': ', h('q', null, name(reason))] : null, owner && caller && caller !== owner ? h('small', null, ` by ${visible(caller)}`) : null, rest ? h('small', null, ' ', name(rest)) : null));
+  return h('li', { 'data-key': `${c.time} ${c.action} ${c.subject}` }, ago(c.time), h('div', null, author(c.principal), ' ', verb, of, after, owner ? [', for ', name(owner)] : null,
+    reason ? [': ', h('q', null, name(reason))] : null, rest ? h('small', null, ' ', name(rest)) : null));
 };
 
 // sentence makes a sentence of the message of an error.

@@ -72,7 +72,7 @@ func (p output) Add(ctx context.Context, of *source.Record, step *spexv1.Transit
 		return err
 	}
 	p.count(func(c *Counts) { c.Steps++ })
-	return p.pass([]*spexv1.TransitionRequest{step}, &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database})
+	return p.pass([]*spexv1.TransitionRequest{step}, &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database, Transaction: of.Transaction})
 }
 
 // Skip implements join.Output.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -75,7 +76,12 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		defer rs.mu.Unlock()
 		rs.pass(rs.mapping.SourceOf(r.Position.Stream), r.Position.Offset)
 	}
+	var transaction *typesv1.Transaction
+	if r.Transaction.ID != "" && rs.tellsCommits.Load() {
+		transaction = &typesv1.Transaction{Id: provenance.Clean(r.Transaction.ID, provenance.MaxName), Changes: provenance.Clean(r.Transaction.Changes, provenance.MaxChanges)}
+	}
 	for i, step := range steps {
+		step.Transaction = transaction
 		at := step.Position
 		if at == nil {
 			step.Reading = nil

@@ -176,8 +176,12 @@ func TestConsole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	do("fixed", chromedp.SendKeys("[name=note]", "release 2.5"), chromedp.SendKeys("[name=owner]", "shop team"), chromedp.Click(`//button[.="Mark as fixed"]`),
-		chromedp.WaitVisible(`//p[@class="decided"][contains(., "shop team marked it as fixed")]`))
+	see(".cause", `^Likely a race`)
+	see(".example .race", `step 3 \(pay\) and step 4 \(pay\) .* replicas shop-`)
+	do("an owner changes no state", chromedp.SendKeys("[name=owner]", "web"), chromedp.Click(`//button[.="Assign"]`), chromedp.WaitVisible(`//p[@class="decided"][contains(., "Somebody assigned it to webshop team")]`))
+	see(".headline .state", "back")
+	do("fixed", chromedp.SendKeys("[name=note]", "a lock"), chromedp.Click(`//button[.="Mark as fixed"]`),
+		chromedp.WaitVisible(`//p[@class="decided"][contains(., "Somebody marked it as fixed")][contains(., "a lock")]`))
 	do("it is back, and stands first", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(fmt.Sprintf(`tr:first-child[data-key="%s"] [data-state=back]`, worst)))
 	see("h1", `^5 deviations \(1 back\)`)
 	picture("overview")
@@ -199,13 +203,20 @@ func TestConsole(t *testing.T) {
 	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible(".newest a.main"))
 	see(".explanation", `allows only "cancel" and "pay"`)
 	see(".allowed", `cancel, pay`)
+	see(".cause", `^100.% have release = 2.4.0, against \d+.% of all`)
+	see(".example li.here", `(?s)ship.*offending step.*shop 2.4.0 on shop-.*trace`)
 	picture("deviation")
+	do("an older example", chromedp.Click(`//a[.="Older ›"]`), chromedp.WaitVisible(`//h2[contains(., "Example 2 of")]`))
+	do("all its instances", chromedp.Click(`//div[@class="pager"]//a[.="All"]`), chromedp.WaitVisible(`//button[.="Export all as CSV"]`))
+	holds(t, ctx, "the list has the orders of the past, and a count", `document.querySelectorAll('tbody tr').length >= 20 && /^\d+ affected instances/.test(document.querySelector('.headline p').textContent)`)
+	do("back to the deviation", chromedp.Click(".crumbs a:nth-of-type(2)"), chromedp.WaitVisible(".newest a.main"))
 
-	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible("ol.run li.violates"))
+	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//h2[.="Its path"]`))
 	see("ol.run li.violates", `ship`)
 	holds(t, ctx, "the instance speaks of no model", `!/model|seal|verdict|violat|finding/i.test(document.body.textContent)`)
-	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.Click(".newest a.main"),
-		chromedp.WaitVisible("li.here .data"))
+	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.WaitVisible(".cause"))
+	see(".cause", `have provider = acme`)
+	do("its instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//h2[.="Its path"]`))
 	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)
 	picture("instance")
 

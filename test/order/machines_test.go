@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -35,6 +36,8 @@ type machines struct {
 	// reports counts those of all shards so far, by specification. erased has the identifiers that no state may have.
 	reports map[string]counts
 	erased  []string
+	// standing has the reports less their withdrawals, for each deviation and instance.
+	standing map[impact.Key]map[string]int64
 	// lastID is the instance of the last message.
 	lastID string
 	// restoring is set during a restore, which repeats the reports of the findings that have not settled.
@@ -154,6 +157,7 @@ func (m *machines) countReport(r *statev1.ReportRecord) {
 		}
 		return
 	}
+	m.countStanding(r, change)
 	sum[key] += change
 	if sum[key] < 0 {
 		m.Fatalf("a withdrawal has no finding: %v", r)
@@ -246,6 +250,7 @@ func (m *machines) send(batch []*message) {
 func commandOf(m *message, spec fsm.SpecKey) *statev1.Command {
 	cmd := api.StepCommand(m.request, nil)
 	step := cmd.GetStep()
+	step.Stamp = stampOf(step)
 	if m.isInit() {
 		init := &statev1.InitInstance{Key: step.GetKey(), Spec: spec.Name, SpecVersion: spec.Version, RequestId: step.GetRequestId(), EventTime: step.GetEventTime()}
 		return &statev1.Command{Kind: &statev1.Command_InitInstance{InitInstance: init}}
@@ -303,6 +308,7 @@ func (m *machines) counts(spec string) (counts, []string) {
 			sum[ledgerCounter(e.Key)] += int64(e.Count) - int64(e.Withdrawn)
 		}
 	}
+	m.checkImpacts(spec)
 	return sum, []string{listed, ruled, tallied, passed, booked, unplaced, reported}
 }
 

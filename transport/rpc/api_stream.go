@@ -89,6 +89,7 @@ func (t *stepStream) receive() {
 		t.recvErr = t.api.panicked(spexv1.InstanceService_TransitionStream_FullMethodName, p)
 	})
 	in := intakeOf(t.ctx)
+	sender := senderOf(t.ctx)
 	for {
 		select {
 		case t.window <- struct{}{}:
@@ -102,6 +103,7 @@ func (t *stepStream) receive() {
 			return
 		}
 		req.Namespace = cmp.Or(req.Namespace, api.DefaultNamespace) // part of the key of its lane
+		addSender(req, sender)
 		step := &batch.Step{Request: req}
 		if room := in.handOver(); room != nil {
 			t.rooms.Store(step, room)

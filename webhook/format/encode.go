@@ -138,6 +138,9 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 			a.Labels[name] = value
 		}
 	}
+	for _, line := range m.Diagnosis {
+		a.Annotations["description"] += "\n" + line
+	}
 	if m.Conformance != "" {
 		a.Annotations["conformance"] = m.Conformance // as a label it would begin another alert when it changes
 	}

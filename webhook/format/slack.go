@@ -16,6 +16,9 @@ func slackText(m *Message) string {
 		head, body = title(m, inert), text(m, inert)
 	}
 	lines := []string{"*" + escape(strings.ReplaceAll(head, "*", "∗")) + "*", escape(body)}
+	for _, line := range m.Diagnosis {
+		lines = append(lines, escape(inert(line)))
+	}
 	last := ""
 	if link := m.Link; link != "" {
 		if console, page, ok := strings.Cut(link, "#"); ok {

@@ -27,6 +27,7 @@ func (a *App) connect(ctx context.Context, attempt time.Duration) (*client.Clien
 		return nil, err
 	}
 	o := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: a.Options.Timeout, AttemptTimeout: attempt}
+	o.Sender = &client.Sender{} // a command reports the steps of other programs, whatever its own environment says
 	a.Identify(&o)
 	return client.Dial(ctx, o)
 }

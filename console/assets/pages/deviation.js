@@ -6,6 +6,7 @@ import { aboutVersion, api, mayDecide, transition } from '../api.js';
 import { many, moves, withRules } from '../charts.js';
 import { decision } from '../decision.js';
 import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, kindOf, lastOf, lookOf, missing, span, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
 import { actionName, graph } from '../graph.js';
 import { change, command, consequences, facts, headline, instanceLink, link, quoted, specLink, step, styleOf, table } from '../parts.js';
@@ -45,13 +46,14 @@ export async function load(params, signal) {
   const spec = known?.spec ?? asked.spec, rule = known?.rule || asked.rule, version = params.query.version || known?.spec_version;
   // The chart begins with the first time, and has at least as many minutes as it has bars.
   const since = known?.first_time && new Date(Math.min(Date.parse(known.first_time), Date.parse(known.last_stored_time || known.first_time), Date.now() - 23 * minute)).toISOString();
-  const [found, caller, { changes }, learned] = await Promise.all([
+  const [found, caller, { changes }, learned, story] = await Promise.all([
     known || rule ? api.deviations({ spec, rule, ids: known?.id, since, only_list: !rule, occurrences: listed }, signal) : first,
     api.caller(signal).catch(() => null), spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
     known?.kind === 'step' && Number(version) && aboutVersion(spec, version, signal).then(v => v.learned),
+    known && loadDiagnosis(known.id, params.query, signal),
   ]);
   const d = known && found.list[0];
-  return { found, d, spec, version, caller, changes, learned, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
+  return { found, d, spec, version, caller, changes, learned, ...story, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
 }
 
 const names = (list, word) => list.map((a, i) => [i ? ` ${word} ` : null, h('b', null, name(actionName(a)))]);
@@ -84,7 +86,7 @@ function aboutRule({ r, versions, all, overdue }, violated = null) {
 
 function changed(d, changes) {
   const began = Date.parse(d.first_time), late = began - Date.parse(firstOf(d)) > minute, lines = list => h('ul.changes', null, list.slice(0, 3).map(c => change(c, false)));
-  const marks = c => c.action.startsWith('deviation marked'); // a mark is no cause, and those of other deviations say nothing here
+  const marks = c => c.action.startsWith('deviation '); // a mark is no cause, and those of other deviations say nothing here
   const before = changes.filter(c => !marks(c) && Date.parse(c.time) <= began + 1000), after = changes.filter(c => marks(c) ? c.detail.includes(d.id) : !before.includes(c));
   return h('section', { 'data-key': 'changes' }, h('h2', null, late ? 'What changed before Spex heard of it' : 'What changed just before'),
     before.length ? lines(before) : h('p.quiet', null, 'Nobody changed the specification before. Look at what changed in your programs at that time.'),
@@ -95,12 +97,13 @@ function chart(d, periods) {
   return h('div.times', null, course(d, periods, { width: 640, height: 60 }), h('p', null, h('span', null, moment(span(periods)[0])), h('span', null, 'now')));
 }
 
-function newest(d) {
+function newest(d, { affected }) {
   const list = d.occurrences.map(o => ({ ...o, ofRows: d.existing_rows, explanation: d.kind === 'step' ? '' : o.explanation }));
   return h('section.newest', { 'data-key': 'instances' }, h('h2', null, 'Instances', h('small', null, 'the newest first')),
     list.length ? instances(list) : h('p.quiet', null, 'The cluster has no reports of it.'),
-    h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) },
-      d.kind === 'step' ? `List all instances with a step that is ${d.conformance}` : d.kind === 'timeout' ? 'List the instances that are overdue now' : 'List its instances')));
+    affected ? h('p', null, affected.text, ' ', h('a', { href: link(['deviations', d.id, 'instances']) }, 'List and export them')) : null,
+    !affected || d.kind === 'timeout' ? h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) },
+      d.kind === 'step' ? `List all instances with a step that is ${d.conformance}` : d.kind === 'timeout' ? 'List the instances that are overdue now' : 'List its instances')) : null);
 }
 
 // absent is the page of something that is not in the list.
@@ -129,7 +132,7 @@ function notChecked({ found, spot: b, caller }) {
 }
 
 export function view(data, params) {
-  const { found, d, r, spec, version, caller, changes, learned } = data;
+  const { found, d, r, spec, version, caller, changes, learned, diagnosis, example } = data;
   const crumbs = h('p.crumbs', null, h('a', { href: link([]) }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d ? ` / ${d.id}` : null);
   if (!found.summary) return h('div', null, crumbs, headline('unknown', headlineOf(found)), upgrade());
   if (data.spot) return h('div', null, crumbs, notChecked(data));
@@ -143,10 +146,11 @@ export function view(data, params) {
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
-        d.course.length ? chart(d, found.periods) : null),
-      h('aside', null, mayDecide(caller, spec) ? decision(d, caller, learned ? version : '') : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
+        inCommon(diagnosis), exampleOf(d, example, params)),
+      h('aside', null, d.course.length ? chart(d, found.periods) : null,
+        mayDecide(caller, spec) ? decision(d, caller, learned ? version : '') : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
         d.first_time && spec ? changed(d, changes) : null),
-      h('div', null, r ? aboutRule(data, newest(d)) : newest(d),
+      h('div', null, r ? aboutRule(data, newest(d, diagnosis)) : newest(d, diagnosis),
         d.kind === 'step' && Number(version) ? h('section', { 'data-key': 'around' }, h('h2', null, 'Around it'),
           graph(spec, { spec_version: version, ...transition('around', t) }, [{ ...t, count: Number(d.count), mark: styleOf(d) }], { here: t.from })) : null)),
     command(`spex deviations ${d.id}`));

@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// remarkKeys are the keys of a step that change no step, but only what counts as not checked.
-var remarkKeys = []string{"ignore", "forget_in"}
+// remarkKeys are the keys of a step that change no verdict, but only what counts as not checked, or where a step is said to come from.
+var remarkKeys = []string{"ignore", "forget_in", keyService, keyRelease, keyReplica, keyTrace}
 
 // checksum returns Mapping.Checksum. Spex keeps it, so a change here makes every mapping count as edited.
 func checksum(root *yaml.Node) uint32 {

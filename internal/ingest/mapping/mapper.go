@@ -152,6 +152,7 @@ func (p *Mapper) step(s *Step, r *source.Record) *spexv1.TransitionRequest {
 	switch r.Kind {
 	case source.Change:
 		p.change(step, s)
+		p.addProvenance(step, s)
 		p.noteExisted(step, s, r)
 		if step.Begins && r.MayHaveExisted {
 			step.Begins, step.Adopt = false, true

@@ -90,11 +90,13 @@ type Step struct {
 	time, eventID, position, after *expression
 	parent, since                  *expression
 	data, meta                     []*expression
+	// provenance has the expressions for the sender and the trace.
+	provenance []*expression
 }
 
 // expressions returns those that the step has.
 func (s *Step) expressions() []*expression {
-	all := slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after, s.parent}, s.data, s.meta)
+	all := slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after, s.parent}, s.data, s.meta, s.provenance)
 	return slices.DeleteFunc(all, func(x *expression) bool { return x == nil })
 }
 

@@ -28,7 +28,7 @@ func (s *Step) needs() (needs []source.Need) {
 		conditions = s.when.Columns()
 	}
 	updates := s.when == nil || !s.when.ExcludesUpdates()
-	for _, x := range slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after}, s.data, s.meta) {
+	for _, x := range slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after}, s.data, s.meta, s.provenance) {
 		if x == nil {
 			continue
 		}
@@ -38,6 +38,7 @@ func (s *Step) needs() (needs []source.Need) {
 			n.Optional = slices.ContainsFunc(slices.Concat(conditions, columns), func(other expr.Column) bool {
 				return other.Asked && other.Name == c.Name && (other.Before || !c.Before)
 			})
+			n.Optional = n.Optional || slices.Contains(s.provenance, x)
 			// Without from and meta, a step is still judged by the state that Spex has.
 			if n.Old && (x.key == "from" || x.key == "meta") {
 				needs = append(needs, source.Need{Table: n.Table, Column: n.Column, Optional: n.Optional, Place: n.Place})

@@ -24,7 +24,7 @@ const MaxBytes = 1 << 20
 
 var (
 	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
-	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in"}
+	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", keyService, keyRelease, keyReplica, keyTrace}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -235,6 +235,10 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 			s.after, err = p.expression(k, "", value, expr.Texts)
 		case "data":
 			s.data, err = p.expressions(k, value, spec.MaxDataFields)
+		case keyService, keyRelease, keyReplica, keyTrace:
+			var x *expression
+			x, err = p.expression(k, "", value, expr.Text)
+			s.provenance = append(s.provenance, x)
 		case "meta":
 			s.meta, err = p.expressions(k, value, spec.MaxMetaKeys)
 		default:

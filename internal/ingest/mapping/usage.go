@@ -82,7 +82,7 @@ func (p *Mapper) Unused() (notes []string) {
 			}
 			notes = append(notes, note)
 		}
-		for _, x := range slices.Concat([]*expression{s.begins, s.from, s.after}, s.data, s.meta) {
+		for _, x := range slices.Concat([]*expression{s.begins, s.from, s.after}, s.data, s.meta, s.provenance) {
 			if has, evaluated := p.valued[x]; evaluated && !has {
 				notes = append(notes, fmt.Sprintf("%s: no record has had a value for %s: %s", x.place, x.label(), x))
 			}

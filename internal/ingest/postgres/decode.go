@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/jackc/pglogrepl"
 
@@ -39,6 +40,8 @@ type decoder struct {
 	deletes deletes
 	twins   twins
 	effects effects
+	// transaction goes into the records. The follower sets its changes before it begins.
+	transaction source.Transaction
 	// truncated has the position of the last TRUNCATE of each table.
 	truncated map[*table]source.Position
 
@@ -78,6 +81,7 @@ func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
 		return d.meet(ctx, m)
 	case *pglogrepl.BeginMessage:
 		d.open, d.commit, d.changes = true, origin{m.FinalLSN, m.Xid, m.CommitTime}, 0
+		d.transaction.ID = strconv.FormatUint(uint64(m.Xid), 10)
 		if d.rehearsal == nil {
 			d.keeper.reads(d.commit)
 		}
@@ -280,7 +284,7 @@ func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change
 	return d.twins.put(ctx, d.sink, change, source.Record{
 		JSON: string(text), Kind: kind, Key: r.key, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
 		Table: r.table.Name, NewKey: newKey, Incomplete: d.fit.lacks(r.table, kind), Database: d.database, Doubt: doubt,
-		MayHaveCounted: r.thinned,
+		MayHaveCounted: r.thinned, Transaction: d.transaction,
 		MayHaveExisted: r.table.mayEnter() && bytes.HasPrefix(text, []byte(`{"op":"c"`)),
 	})
 }

@@ -36,6 +36,7 @@ type follower struct {
 	*decoder
 	conn   *pgconn.PgConn
 	intake intake
+	ahead  lookahead
 	// marked is the LSN up to which all is handed over, and stored that up to which Spex has it.
 	marked pglogrepl.LSN
 	stored atomic.Uint64
@@ -132,12 +133,17 @@ func (f *follower) confirm() error {
 func (f *follower) receive(ctx context.Context) error {
 	for !f.ended {
 		message, err := f.conn.Frontend().Receive()
+		if _, isData := message.(*pgproto3.CopyData); !isData { // what came before it may end the span
+			if err := f.takeHeld(ctx); err != nil || f.ended {
+				return err
+			}
+		}
 		if err != nil {
 			return err
 		}
 		switch m := message.(type) {
 		case *pgproto3.CopyData:
-			if err := f.take(ctx, m.Data); err != nil {
+			if err := f.takeOrHold(ctx, m.Data); err != nil {
 				return err
 			}
 		case *pgproto3.ErrorResponse:

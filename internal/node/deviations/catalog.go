@@ -63,3 +63,9 @@ func (c Decisions) StateOf(r *spexv1.Report, now time.Time) (state string, decid
 	c.spec(r.GetNamespace(), r.GetSpec()).Judge(d, []uint64{r.GetSpecVersion()}, now)
 	return d.GetState(), d.GetTriage().GetTime().AsTime()
 }
+
+// NamesRelease reports whether the deviation of a report was marked as fixed in a release. Then StateOf may be wrong, since only the
+// shards know the releases.
+func (c Decisions) NamesRelease(r *spexv1.Report) bool {
+	return c.Catalog.Decision(r.GetNamespace(), r.GetSpec(), r.GetDeviationId()).GetRelease() != ""
+}

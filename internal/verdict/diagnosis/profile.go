@@ -71,8 +71,8 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	}
 	if charge != nil {
 		profile.Waited = charge.Happened - st.Happened
-		profile.Race = RaceAt(p.Deviation, story, at) != nil
 	}
+	profile.Race = RaceAt(p.Deviation, story, at) != nil
 	return profile
 }
 

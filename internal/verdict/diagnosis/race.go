@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/triage"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -41,10 +43,26 @@ func RaceAt(d *spexv1.DeviationInfo, story impact.Story, at int) *spexv1.Race {
 		}
 		bestDistance = distance
 		race = &spexv1.Race{Seq: other.Seq, Apart: durationpb.New(apart)}
-		race.Text = fmt.Sprintf("Likely a race: step %d (%s) and step %d (%s) came %d ms apart, from %s.",
-			first.Seq, first.Action, second.Seq, second.Action, apart.Milliseconds(), from)
+		race.Text = fmt.Sprintf("Likely a race: step %d (%s) and step %d (%s) came within %d ms, from %s.",
+			first.Seq, first.Action, second.Seq, second.Action, max((apart+time.Millisecond-1).Milliseconds(), 1), from)
 	}
 	return race
+}
+
+// racesExplain reports whether most affected instances have a race that says something. In a fast system with many replicas, the steps
+// of correct instances are as close. Then only the same action twice is suspicious.
+func (s Study) racesExplain() bool {
+	raced := filter(s.Affected, (*peerv1.Profile).GetRace)
+	repeated := filter(raced, func(p *peerv1.Profile) bool { return p.StepBefore == p.Action })
+	affected := fraction{len(raced), len(s.Affected)}
+	others := fraction{len(filter(s.Others, (*peerv1.Profile).GetRace)), len(s.Others)}
+	switch {
+	case 2*len(repeated) > affected.of:
+		return true
+	case 2*affected.have <= affected.of:
+		return false
+	}
+	return logChance(affected, others) < math.Log(falseAlarms)
 }
 
 // rivals names the two replicas or transactions of two steps. It returns "" unless they are known to differ.

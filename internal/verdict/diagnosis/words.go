@@ -20,8 +20,7 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	for _, d := range resp.Differences {
 		say("%s.", d.Text)
 	}
-	raced := 2*resp.Races > resp.Compared
-	if raced {
+	if s.racesExplain() {
 		say("Likely a race: in %d of %s, the step came within a second of a step from another replica or transaction.", resp.Races, wording.Count(resp.Compared, "instance"))
 	}
 	switch {
@@ -31,7 +30,7 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	case len(s.Others) < MinCompared:
 		say("There are too few unaffected instances to compare with.")
 	default:
-		say("No difference from %s in release, replica, service, metadata, data or the step before goes beyond chance.", wording.Count(resp.ComparedWith, "other instance"))
+		say("Compared with %s, nothing stands out in release, replica, service, metadata, data or the step before.", wording.Count(resp.ComparedWith, "other instance"))
 	}
 	if first := resp.FirstRelease; first.GetService() != "" {
 		say("First seen in release %s of %s.", shown(first.Release), shown(first.Service))
@@ -99,7 +98,7 @@ func CountsText(c *spexv1.AffectedCounts) string {
 	var gone []string
 	add := func(n uint64, how string) {
 		if n > 0 {
-			gone = append(gone, fmt.Sprintf("%d %s", n, how))
+			gone = append(gone, wording.Count(n, how+" instance"))
 		}
 	}
 	add(c.Pruned, "pruned")

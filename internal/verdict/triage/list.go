@@ -143,7 +143,9 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	}
 	list := make([]*spexv1.DeviationInfo, 0, len(sums))
 	for _, s := range sums {
-		f.Specs[s.Spec].Judge(s.DeviationInfo, s.versions, now)
+		spec := f.Specs[s.Spec]
+		spec.onlySettled = waiting[s.Id]
+		spec.Judge(s.DeviationInfo, s.versions, now)
 		list = append(list, s.DeviationInfo)
 	}
 	return list

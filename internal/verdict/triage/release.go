@@ -19,13 +19,13 @@ type fix struct {
 	decision *statev1.Decision
 	// all has the releases of the specification, and faulty those of the deviation. Either may be nil.
 	all, faulty *statev1.ImpactRecord
+	onlySettled bool
 }
 
 // judge reports whether a deviation is back, and adds the reason to its triage. afterMark says whether it has happened since the decision.
 func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
-	d.Triage.ReleaseUnseen = true
+	d.Triage.ReleaseUnseen = f.since("", FirstAt(d)) == 0
 	if f.faulty == nil { // nothing tells which releases the findings have
-		d.Triage.ReleaseUnseen = f.all != nil && f.since("", FirstAt(d)) == 0
 		return afterMark
 	}
 	var newest int64
@@ -35,8 +35,7 @@ func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 		if since != 0 {
 			d.Triage.ReleaseUnseen = false
 		}
-		// A list may leave out the findings that have not settled.
-		if r.Findings <= 0 || r.FirstTime > nanos(d.LastStoredTime) {
+		if r.Findings <= 0 || f.onlySettled && r.FirstTime > nanos(d.LastStoredTime) {
 			continue
 		}
 		hasFix := release.Name() == f.decision.Release || since != 0 && f.firstSeen(r) > since

@@ -122,10 +122,12 @@ type stepJSON struct {
 	Data     map[string]string      `json:"data"`     // the data of the step
 	Findings []view.RuleFindingJSON `json:"findings"` // what rules found at the step, and the deadlines that it opened and that passed
 
-	Place     uint64        `json:"place"`      // its number in the order in which the steps happened; `seq` counts their arrivals
-	Late      bool          `json:"late"`       // it arrived after a step that happened later
-	ToldTwice bool          `json:"told_twice"` // a program and a source have both told of it
-	Revision  *revisionJSON `json:"revision"`   // null unless a late step has changed its result
+	Place     uint64 `json:"place"`      // its number in the order in which the steps happened; `seq` counts their arrivals
+	Late      bool   `json:"late"`       // it arrived after a step that happened later
+	ToldTwice bool   `json:"told_twice"` // a program and a source have both told of it
+
+	view.ProvenanceJSON
+	Revision *revisionJSON `json:"revision"` // null unless a late step has changed its result
 }
 
 // readJSON states how fresh an answer is.
@@ -343,7 +345,9 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		Place:        cmp.Or(s.GetPlace(), s.GetSeq()), // an older server has no places
 		Late:         s.GetLate(),
 		ToldTwice:    s.GetToldTwice(),
-		Revision:     revisionToJSON(s.GetRevision()),
+
+		ProvenanceJSON: view.ProvenanceToJSON(s),
+		Revision:       revisionToJSON(s.GetRevision()),
 	}
 }
 

@@ -57,8 +57,11 @@ func sortByPlace(steps []stepJSON) {
 	slices.SortFunc(steps, func(a, b stepJSON) int { return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Seq, b.Seq)) })
 }
 
-// orderNotes says how a step came to its place.
+// orderNotes says where a step came from, and how it came to its place.
 func (s stepJSON) orderNotes() (notes []string) {
+	if from := s.ShowProvenance(); from != "" {
+		notes = append(notes, from)
+	}
 	if s.Late {
 		notes = append(notes, "arrived late, at "+cli.ShowSecond(s.Time.Time()))
 	}

@@ -41,14 +41,15 @@ func NewDeviationsCommand(a *cli.App) *cobra.Command {
 		Long: `List every way in which your systems differ from their specifications, the worst first:
 forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and lost steps.
 What was not checked stands below, and each of its lines has an id and a state too. With the
-id of a DEVIATION or of such a line, show it with its newest instances.
+id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
+with what its instances have in common.
 
   back   it has happened again after it was fixed
   open   nobody has decided on it
   known  somebody answers for it, and it may go on
   fixed  it was marked so, rejected in a review, or the newest version allows it
 
-'spex deviations mark' sets the state.
+'spex deviations mark' sets the state, and 'spex deviations instances' lists what needs repair.
 
 --fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
 specification accepts it. It also fails if nothing was checked, or if a source is not read.
@@ -81,7 +82,7 @@ specification accepts it. It also fails if nothing was checked, or if a source i
 	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds()} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)) // the flags exist
 	}
-	cmd.AddCommand(newMarkCommand(a))
+	cmd.AddCommand(newMarkCommand(a), newAssignCommand(a), newAffectedCommand(a))
 	return cmd
 }
 
@@ -156,6 +157,11 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 		return cli.AnswerNo("the namespace %q has no deviation %s that these options select: 'spex deviations' lists the ids", a.Namespace(), req.GetIds()[0])
 	}
 	list := listToJSON(resp)
+	var diagnosis *spexv1.DiagnoseResponse
+	if one && len(list) > 0 {
+		diagnosis = diagnose(ctx, a, c, list[0].ID)
+		list[0].Diagnosis = diagnosisToJSON(diagnosis)
+	}
 	var document any = summaryJSON{view.VerdictToJSON(resp), list, cli.MapSlice(resp.GetAccounts(), accountToJSON)}
 	if !f.summary && (one || len(f.states)+len(f.kinds) > 0) {
 		document = list
@@ -164,7 +170,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
 		if one && len(list) > 0 {
-			drawDeviation(w, p, resp.GetList()[0], resp)
+			drawDeviation(w, p, resp.GetList()[0], resp, diagnosis)
 			advise(ctx, w, c, resp.GetList()[0], f.global)
 		} else {
 			view.DrawDeviations(w, p, resp, f.spec == "")
@@ -203,13 +209,13 @@ func newMarkCommand(a *cli.App) *cobra.Command {
 		Long: `Set the state of deviations, or of lines under NOT CHECKED. 'spex deviations' shows their ids.
 
   fixed  it should not happen again. If it does, it is back: it stands first, is notified,
-         and fails a gate
+         and fails a gate. With --release, the steps of earlier releases do not bring it back
   known  it may go on. It is still counted, but not notified, and fails no gate. This needs
          --owner and --note
   open   take a decision back
 
 It needs the role owner, and 'spex changes' shows who did it.`,
-		Example: `  spex deviations mark fixed 3f2a91c07e --note 'release 4.2'
+		Example: `  spex deviations mark fixed 3f2a91c07e --release 4.2
   spex deviations mark known 3f2a91c07e --owner payments --note 'ticket 4711' --until 30d`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -237,26 +243,60 @@ It needs the role owner, and 'spex changes' shows who did it.`,
 					}
 					req.Until = timestamppb.New(end)
 				}
-				resp, err := c.MarkDeviations(cmd.Context(), &req)
-				if err != nil {
-					return err
-				}
-				marked := markedJSON{resp.GetChanged(), cli.MapSlice(resp.GetDeviations(), deviationToJSON), cli.MapSlice(resp.GetBlindSpots(), view.BlindSpotToJSON)}
-				return a.Emit(marked, func(w io.Writer, _ cli.Painter) {
-					for _, b := range resp.GetBlindSpots() {
-						cli.Printf(w, "%s is %s: %s\n", b.GetId(), b.GetState(), b.GetText())
-					}
-					for _, d := range resp.GetDeviations() {
-						cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
-					}
-				})
+				return markDeviations(cmd.Context(), a, c, &req)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&req.Owner, "owner", "", "the person or team that answers for it")
 	cmd.Flags().StringVar(&req.Note, "note", "", "why, for those who read the list")
+	cmd.Flags().StringVar(&req.Release, "release", "", "for fixed: the release that has the fix, as its steps name it")
 	cmd.Flags().StringVar(&until, "until", "", "when a known deviation is open again: a duration, a day or a time (default: never)")
 	return cmd
+}
+
+func newAssignCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "assign OWNER DEVIATION...",
+		Short: "Give deviations an owner, and leave their states as they are",
+		Long: `Name the person or team that looks after deviations, or after lines under NOT CHECKED. A deviation
+that is open or back stays so. An empty OWNER removes the owner.
+
+It needs the role owner, and 'spex changes' shows who did it.`,
+		Example: "  spex deviations assign payments 3f2a91c07e",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Usagef("give an OWNER and the id of at least one DEVIATION")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &spexv1.MarkDeviationsRequest{Assign: true, Owner: args[0], Ids: args[1:]}
+			if err := api.CheckMark(req); err != nil {
+				return cli.Usagef("%v", api.ErrorOf(err).Message)
+			}
+			return a.WithClient(cmd.Context(), func(c *client.Client) error { return markDeviations(cmd.Context(), a, c, req) })
+		},
+	}
+}
+
+// markDeviations sends a request, and shows its deviations as they are afterwards.
+func markDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.MarkDeviationsRequest) error {
+	resp, err := c.MarkDeviations(ctx, req)
+	if err != nil {
+		return err
+	}
+	marked := markedJSON{resp.GetChanged(), cli.MapSlice(resp.GetDeviations(), deviationToJSON), cli.MapSlice(resp.GetBlindSpots(), view.BlindSpotToJSON)}
+	return a.Emit(marked, func(w io.Writer, _ cli.Painter) {
+		for _, b := range resp.GetBlindSpots() {
+			cli.Printf(w, "%s is %s: %s\n", b.GetId(), b.GetState(), b.GetText())
+		}
+		for _, d := range resp.GetDeviations() {
+			cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
+			if req.GetAssign() || req.GetRelease() != "" {
+				cli.Printf(w, "  %s\n", cmp.Or(view.ShowTriage(d), "it has no owner"))
+			}
+		}
+	})
 }
 
 // markedJSON is the document of `spex deviations mark`.

@@ -24,13 +24,18 @@ type ruleCountsJSON struct {
 
 // triageJSON is the newest decision about a deviation.
 type triageJSON struct {
-	State     string        `json:"state"`      // what was decided: `open`, `known` or `fixed`
+	State     string        `json:"state"`      // what was decided: `open`, `known` or `fixed`; empty if it only has an owner
 	Owner     string        `json:"owner"`      // who answers for it
 	Note      string        `json:"note"`       // why
 	Principal string        `json:"principal"`  // who decided
 	Time      view.JSONTime `json:"time"`       // when that was
 	Until     view.JSONTime `json:"until"`      // when a known deviation is open again
 	ByVersion uint64        `json:"by_version"` // if nobody decided: the version since which the specification allows it; else 0
+
+	Release       string `json:"release,omitempty"`         // the release that has the fix
+	ReleaseUnseen bool   `json:"release_unseen,omitempty"`  // no step of that release has arrived yet
+	BackInRelease string `json:"back_in_release,omitempty"` // the release that has brought it back
+	AssignedBy    string `json:"assigned_by,omitempty"`     // who assigned the owner
 }
 
 // occurrenceJSON is an instance that had a deviation.
@@ -67,7 +72,10 @@ func triageToJSON(t *spexv1.Triage) *triageJSON {
 	if t == nil {
 		return nil
 	}
-	return &triageJSON{t.GetState(), t.GetOwner(), t.GetNote(), t.GetPrincipal(), view.TimeJSON(t.GetTime()), view.TimeJSON(t.GetUntil()), t.GetByVersion()}
+	return &triageJSON{
+		t.GetState(), t.GetOwner(), t.GetNote(), t.GetPrincipal(), view.TimeJSON(t.GetTime()), view.TimeJSON(t.GetUntil()), t.GetByVersion(),
+		t.GetRelease(), t.GetReleaseUnseen(), t.GetBackInRelease(), t.GetAssignedBy(),
+	}
 }
 
 // listToJSON converts the deviations of a response.

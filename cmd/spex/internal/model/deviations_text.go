@@ -16,8 +16,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// drawDeviation writes one deviation with its course and its newest instances.
-func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse) {
+// drawDeviation writes one deviation with its course and its newest instances. diagnosis may be nil.
+func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse, diagnosis *spexv1.DiagnoseResponse) {
 	cli.Printf(w, "%s  %s  %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
 	for _, note := range append(view.DeviationNotes(d, resp), view.ShowTriage(d)) {
 		if note != "" {
@@ -29,7 +29,19 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 		cli.Printf(w, "; for each %s since %s: %s", spec.FormatDuration(periods.GetLength().AsDuration()), cli.ShowSecond(periods.GetStart().AsTime()), sparkline(d.GetCourse()))
 	}
 	cli.Println(w, "")
-	drawInstances(w, p, d.GetOccurrences(), d.GetSpec(), d.GetWhere())
+	if diagnosis == nil {
+		drawInstances(w, p, d.GetOccurrences(), d.GetSpec(), d.GetWhere())
+		return
+	}
+	cli.Printf(w, "\n%s\n", diagnosis.GetAffected().GetText())
+	for _, line := range diagnosis.GetLines() {
+		cli.Printf(w, "  %s\n", line)
+	}
+	drawInstances(w, p, d.GetOccurrences(), "", "")
+	cli.Printf(w, "\nto list instances: spex deviations instances %s\n", d.GetId())
+	if diagnosis.GetAffected().GetUnlistedFindings() > 0 {
+		cli.Printf(w, "to search for the rest: %s\n", searchCommand(d.GetSpec(), d.GetWhere()))
+	}
 }
 
 // drawBlindSpot writes one line of what was not checked, with its newest instances and the commands that mark it.
@@ -63,12 +75,17 @@ func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, spec
 		}
 		t.Write(w, p)
 	}
+	if where != "" {
+		cli.Printf(w, "\nto list instances: %s\n", searchCommand(specName, where))
+	}
+}
+
+// searchCommand returns the command that lists instances by an expression. specName may be empty.
+func searchCommand(specName, where string) string {
 	if specName != "" {
 		specName = " --spec " + view.ShellWord(specName)
 	}
-	if where != "" {
-		cli.Printf(w, "\nto list instances: spex instance list%s --where %s\n", specName, view.ShellWord(where))
-	}
+	return "spex instance list" + specName + " --where " + view.ShellWord(where)
 }
 
 // advise writes the command that ends a false alarm, with the global flags of this command.

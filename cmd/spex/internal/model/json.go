@@ -93,6 +93,8 @@ type deviationJSON struct {
 	Allowed      bool                   `json:"allowed"`
 	RunViolation *view.RunViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
 	Rule         *ruleCountsJSON        `json:"rule"`          // null unless the element is about a rule
+
+	Diagnosis *diagnosisJSON `json:"diagnosis,omitempty"` // if an id was given
 }
 
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {

@@ -2,12 +2,10 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -15,7 +13,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
-	"github.com/spexio/spex/spec"
 )
 
 const demoSpec = `name: order
@@ -42,26 +39,6 @@ rules:
     within: 5s
 `
 
-type demoStep struct{ action, state, amount string }
-
-var (
-	// demoRuns are runs that the specification allows.
-	demoRuns = [][]demoStep{
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {"ship", "shipped", ""}, {"deliver", "delivered", ""}},
-		{{"checkout", "pending", ""}, {"cancel", "cancelled", ""}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {"refund", "refunded", "100.00"}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {"ship", "shipped", ""}, {"return", "refunded", ""}},
-	}
-	// demoBugs are runs that the specification forbids, as a faulty release might produce them.
-	demoBugs = [][]demoStep{
-		{{"checkout", "pending", ""}, {"ship", "shipped", ""}, {"deliver", "delivered", ""}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {"pay", "paid", "100.00"}, {"ship", "shipped", ""}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {spec.Internal, "in_review", ""}, {"ship", "shipped", ""}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}, {"refund", "refunded", "60.00"}, {"refund", "refunded", "60.00"}},
-		{{"checkout", "pending", ""}, {"pay", "paid", "100.00"}},
-	}
-)
-
 // The demo counts in orders. A round has each bug once, and demoPaysTwice is the order with the second one.
 const (
 	demoRound     = 25
@@ -82,19 +59,23 @@ func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *cli
 	if _, err := c.ApplyYAML(ctx, "order.yaml", []byte(demoSpec)); err != nil {
 		return err
 	}
-	cli.Printf(a.Stdout, "\ndemo: orders run, one in five with a bug; every deviation from the specification \"order\" is printed here\n\n")
+	if err := demoPast(ctx, c); err != nil {
+		return err
+	}
+	cli.Printf(a.Stdout, "\ndemo: orders run, one in five with a bug; every new deviation from the specification \"order\" is printed here\n\n")
 	printNextCommands(a, addrs[0])
 	overdue, stop := watchOverdue(ctx, c)
 	defer stop()
+	random := rand.New(rand.NewPCG(rand.Uint64(), 0))
 	for i := 0; ctx.Err() == nil; i++ {
-		run := demoRuns[rand.N(len(demoRuns))]
+		run := demoRuns[random.IntN(len(demoRuns))]
 		if i%5 == 1 && i != demoPaysTwice+demoRound {
 			run = demoBugs[i/5%len(demoBugs)]
 		}
-		if err := demoOrder(ctx, a, c, run); err != nil {
+		if err := demoOrder(ctx, a, c, run.order(random)); err != nil {
 			return err
 		}
-		if err := demoRelease(ctx, a, c, i); err != nil {
+		if err := demoFix(ctx, a, c, i); err != nil {
 			return err
 		}
 		timer := time.NewTimer(300 * time.Millisecond)
@@ -109,9 +90,9 @@ func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *cli
 	return nil
 }
 
-// demoRelease tells the story of a bug that comes back, after the order with this number. The shop marks the double payment
+// demoFix tells the story of a bug that comes back, after the order with this number. The shop marks the double payment
 // as fixed after the first round. The second round lacks it, and the third has it again. A decision of the user stays.
-func demoRelease(ctx context.Context, a *cli.App, c *client.Client, order int) error {
+func demoFix(ctx context.Context, a *cli.App, c *client.Client, order int) error {
 	fixes := order == demoRound
 	if !fixes && order != demoPaysTwice+2*demoRound {
 		return nil
@@ -127,11 +108,11 @@ func demoRelease(ctx context.Context, a *cli.App, c *client.Client, order int) e
 		var what string
 		switch state := d.GetState(); {
 		case fixes && (state == triage.Open || state == triage.Back):
-			mark := &spexv1.MarkDeviationsRequest{Ids: []string{d.GetId()}, State: triage.Fixed, Owner: "shop team", Note: "release 2.4"}
+			mark := &spexv1.MarkDeviationsRequest{Ids: []string{d.GetId()}, State: triage.Fixed, Owner: "shop team", Note: "longer timeout"}
 			if _, err := c.MarkDeviations(ctx, mark); err != nil {
 				return err
 			}
-			what = "fixed\n          The shop team believes that release 2.4 ends the double payments: spex deviations mark fixed " + d.GetId()
+			what = "fixed\n          The shop team believes that a longer timeout ends the double payments: spex deviations mark fixed " + d.GetId()
 		case !fixes && state == triage.Back:
 			what = "back\n          It has happened again after it was marked as fixed, and now stands first in 'spex deviations'."
 		default:
@@ -162,22 +143,45 @@ func watchOverdue(ctx context.Context, c *client.Client) (reports <-chan client.
 	return out, func() { cancel(); watching.Wait() }
 }
 
-func demoOrder(ctx context.Context, a *cli.App, c *client.Client, run []demoStep) error {
-	id := "order-" + uuid.NewString()[:8]
-	if _, err := c.Init(ctx, "order", id); err != nil {
+// demoPast stores the orders with which the demo begins, so that each cause can be told from chance at once.
+func demoPast(ctx context.Context, c *client.Client) error {
+	steps := pastOrders()
+	old := slices.IndexFunc(steps, func(st *spexv1.TransitionRequest) bool { return st.Sender.Release == demoOldRelease })
+	if _, err := demoSteps(ctx, c, steps[old:old+1]); err != nil { // releases are ordered by their first steps
 		return err
 	}
-	for _, step := range run {
-		data := map[string]string{}
-		if step.amount != "" {
-			data["amount"] = step.amount
-		}
-		resp, err := c.Transition(ctx, id, step.action, step.state, client.WithData(data), client.WithVerdictWait(5*time.Second))
-		var deviation *client.DeviationError
-		if err != nil && !errors.As(err, &deviation) {
+	for part := range slices.Chunk(slices.Delete(steps, old, old+1), client.MaxBatch) {
+		if _, err := demoSteps(ctx, c, part); err != nil {
 			return err
 		}
-		if resp.GetConformance() != client.ConformanceOK {
+	}
+	return nil
+}
+
+// demoSteps stores steps, and returns the responses for those that deviate.
+func demoSteps(ctx context.Context, c *client.Client, steps []*spexv1.TransitionRequest) (deviating []*spexv1.StepResponse, err error) {
+	results, err := c.TransitionBatch(ctx, steps)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range results {
+		if r.GetError() != nil {
+			return nil, client.ResultError(r)
+		}
+		if r.GetResponse().GetConformance() != client.ConformanceOK {
+			deviating = append(deviating, r.GetResponse())
+		}
+	}
+	return deviating, nil
+}
+
+func demoOrder(ctx context.Context, a *cli.App, c *client.Client, steps []*spexv1.TransitionRequest) error {
+	for step := range slices.Chunk(steps, 1) { // so that each step has its own time
+		deviating, err := demoSteps(ctx, c, step)
+		if err != nil {
+			return err
+		}
+		for _, resp := range deviating {
 			showDeviation(a, resp)
 		}
 	}
@@ -200,6 +204,7 @@ func printNextCommands(a *cli.App, addr string) {
 	}
 	for _, line := range [][2]string{
 		{"spex deviations", "what is wrong, and how often"},
+		{"spex deviations ID", "its cause: a release, a provider, or a race"},
 		{"spex spec get order", "the specification with its rules"},
 		{"spex instance list --limit 5", "some orders"},
 		{"spex instance get ID", "one order with its history"},

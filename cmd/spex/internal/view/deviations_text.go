@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/look"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -89,17 +90,41 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 // ShowTriage says who decided what about a deviation, or returns "".
 func ShowTriage(d *spexv1.DeviationInfo) string {
 	t := d.GetTriage()
-	if t == nil {
+	var parts []string
+	if t.GetState() != "" {
+		parts = append(parts, showDecision(d))
+	}
+	if t.GetReleaseUnseen() {
+		parts = append(parts, "no step of release "+t.GetRelease()+" has arrived yet")
+	}
+	if t.GetAssignedTime() != nil && t.GetOwner() != "" {
+		parts = append(parts, "assigned to "+t.GetOwner()+showAuthor(t.GetAssignedBy()))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// showAuthor names the caller who did something, if the cluster knows its callers.
+func showAuthor(principal string) string {
+	if principal == "" || principal == guard.Anonymous {
 		return ""
 	}
-	text := fmt.Sprintf("marked %s at %s", t.GetState(), cli.ShowSecond(t.GetTime().AsTime()))
+	return " by " + principal
+}
+
+func showDecision(d *spexv1.DeviationInfo) string {
+	t := d.GetTriage()
+	text := "marked " + t.GetState()
+	if t.GetRelease() != "" {
+		text += " in release " + t.GetRelease()
+	}
+	text += showAuthor(t.GetPrincipal()) + " at " + cli.ShowSecond(t.GetTime().AsTime())
 	if t.GetByVersion() != 0 {
 		text = fmt.Sprintf("allowed since version %d", t.GetByVersion())
 	}
 	if t.GetUntil() != nil {
 		text += " until " + cli.ShowSecond(t.GetUntil().AsTime())
 	}
-	if t.GetOwner() != "" {
+	if t.GetOwner() != "" && t.GetAssignedTime() == nil {
 		text += " for " + t.GetOwner()
 	}
 	if t.GetNote() != "" {
@@ -107,6 +132,8 @@ func ShowTriage(d *spexv1.DeviationInfo) string {
 	}
 	if d.GetState() == triage.Back && t.GetByVersion() != 0 {
 		text += ", but an instance of an older version has done it since then"
+	} else if t.GetBackInRelease() != "" {
+		text = "it has happened in release " + t.GetBackInRelease() + ", although it was " + text
 	} else if d.GetState() == triage.Back {
 		text = "it has happened again since it was " + text
 	}

@@ -1,0 +1,80 @@
+// What the instances of a deviation have in common, and one of them with its history.
+
+import { h, name } from './dom.js';
+import { api, settings } from './api.js';
+import { ago, count, number } from './format.js';
+import { dataOf, historyOf, shownSteps } from './history.js';
+import { instanceLink, link, sentence } from './parts.js';
+
+const examplesAtOnce = 20, stepsAround = 6;
+
+// The examples stay as they were when the page opened, so that a history does not change under its reader.
+let examples = null;
+addEventListener('hashchange', () => {
+  if (!location.hash.includes('example=')) examples = null;
+});
+
+async function loadExample(id, wanted, signal) {
+  const key = `${settings.namespace} ${id}`;
+  if (examples?.key !== key || !examples.list.length) examples = { key, list: [], more: true };
+  const known = examples;
+  while (known.more && known.list.length < wanted) {
+    const size = Math.min(1000, wanted - known.list.length + examplesAtOnce);
+    const page = await api.affected(id, { page_size: size, page_token: known.token }, signal);
+    known.list.push(...page.instances);
+    known.token = page.next_page_token;
+    known.more = Boolean(page.next_page_token);
+    known.total ??= page.affected.instances;
+  }
+  const place = Math.min(wanted, known.list.length), affected = known.list[place - 1];
+  if (!affected) return null;
+  const history = await api.steps(affected.id, { newest_first: true }, signal).catch(problem => {
+    if (problem.status === 404) examples = null; // the instance is gone
+    throw problem;
+  });
+  return { affected, history, place, total: known.total, older: known.more || place < known.list.length };
+}
+
+// loadDiagnosis does not fail, since the page is useful without it. A part that could not be read has a problem.
+export async function loadDiagnosis(id, query, signal) {
+  const failed = ({ message }) => ({ problem: message });
+  const place = Math.max(1, parseInt(query.example, 10) || 1);
+  const [diagnosis, example] = await Promise.all([api.diagnosis(id, signal).catch(failed), loadExample(id, place, signal).catch(failed)]);
+  return { diagnosis, example };
+}
+
+const bar = (label, share, look) => [h('small', null, label), h(`span.${look}`, null, h('i', { style: { width: `${(100 * share).toFixed(1)}%` } }))];
+
+// inCommon shows the lines of a diagnosis. The server begins them with the differences.
+export function inCommon({ problem, lines, differences }) {
+  const section = content => h('section.common', { 'data-key': 'common' }, h('h2', null, 'What its instances have in common'), content);
+  if (problem) return section(h('p.quiet', null, 'This cannot be told now. ', name(sentence(problem))));
+  return section(lines.map((line, n) => {
+    const d = differences[n];
+    if (!d && !line.startsWith('Likely a race')) return h('p.quiet', null, name(line));
+    return h('div.why.cause', null, h('b', null, name(line.replaceAll(' %', '\u00a0%'))),
+      d ? h('div.shares', { 'aria-hidden': 'true' }, bar('affected', d.share, 'affected'), bar('all', d.share_of_all, 'all')) : null);
+  }));
+}
+
+// exampleOf shows one instance of a deviation with the steps around the offending one, and leads to the others.
+export function exampleOf(d, example, { path, query }) {
+  if (!example) return null;
+  const section = (...content) => h('section.example', { 'data-key': 'example' }, content);
+  if (example.problem) return section(h('h2', null, 'Example'), h('p.quiet', null, 'It cannot be shown now. ', name(sentence(example.problem))));
+  const { affected, history, place, total, older } = example;
+  const label = ['timeout', 'rule_overdue'].includes(d.kind) ? 'the time ran from here' : 'offending step';
+  const marked = new Map(affected.seqs.map(seq => [seq, label]));
+  if (affected.race && !marked.has(affected.race.seq)) marked.set(affected.race.seq, 'likely race');
+  const steps = shownSteps(history.steps), at = steps.findIndex(s => s.seq === affected.step?.seq);
+  const shown = at >= 0 ? steps.slice(Math.max(0, at - stepsAround), at + stepsAround + 1) : affected.step ? [affected.step] : steps.slice(-stepsAround);
+  const whole = instanceLink(affected.id, affected.step?.seq);
+  const turn = (text, to, possible) => possible ? h('a', { href: link(path, { ...query, example: to }) }, text) : h('span', null, text);
+  return section(
+    h('div.pager', null, h('h2', null, `Example ${place} of ${number(total)}`, h('small', null, 'the newest first')),
+      h('div.choice', null, turn('‹ Newer', place - 1, place > 1), turn('Older ›', place + 1, older), h('a', { href: link(['deviations', d.id, 'instances']) }, 'All'))),
+    h('p', null, h('a', { href: whole }, h('b', null, name(affected.id))), ', now in ', name(history.instance.state), ' · ', ago(affected.time), dataOf({ data: affected.meta })),
+    affected.race ? h('p.why.race', null, name(affected.race.text)) : null,
+    historyOf(history.instance, shown, marked),
+    shown.length < steps.length ? h('p', null, h('a', { href: whole }, `Show ${count(steps.length - shown.length, 'more step')}`)) : null);
+}

@@ -1,0 +1,96 @@
+// The steps of a history, for the pages of an instance and of a deviation.
+
+import { h, name } from './dom.js';
+import { clock, date, duration, moment } from './format.js';
+import { actionName } from './graph.js';
+import { deviationLink, mark, step, styleOf } from './parts.js';
+import { ruleLink, ruleMark, styleOfWord, wordOf } from './rules.js';
+
+export const timeOf = s => Date.parse(s.event_time || s.time);
+
+export const dataOf = s => Object.keys(s.data).length ? h('span.data', null, Object.entries(s.data).map(([k, v]) => h('span', null, name(k), ' ', h('code', null, name(v))))) : null;
+
+// senderOf names the program that took a step, such as "shop 2.4.0 on shop-7".
+export function senderOf({ service, release, replica }) {
+  const program = `${service} ${release}`.trim();
+  return name([program, replica].filter(Boolean).join(' on '));
+}
+
+// traceOf shows the trace of a step, as a link if the cluster has the setting for that.
+export function traceOf({ trace_id: id, trace_url: url }) {
+  return /^https?:/.test(url) ? h('a.trace', { href: url, target: '_blank', rel: 'noreferrer' }, name(id)) : h('span.trace', null, name(id));
+}
+
+function provenanceOf(s) {
+  const tx = s.transaction;
+  if (!s.sender && !s.trace_id && !tx) return null;
+  return h('span.from', null,
+    s.sender ? h('span', null, senderOf(s.sender)) : null,
+    s.trace_id ? h('span', null, 'trace ', traceOf(s)) : null,
+    tx ? h('span', null, 'transaction ', name(tx.id), tx.changes ? [', which changed ', name(tx.changes)] : null) : null);
+}
+
+// How a step came into the history, unless it was reported with its action.
+const kindNotes = {
+  STEP_KIND_INFERRED: 'inferred from the states', STEP_KIND_ADOPTED: 'first seen in this state',
+  STEP_KIND_RESYNCED: 'found in this state; the steps before it are unknown', STEP_KIND_MISSED: 'the next step came from this state',
+};
+
+const actionOf = s => s.kind === 'STEP_KIND_ADOPTED' ? 'adopted' : actionName(s.action);
+
+const kindNote = s => kindNotes[s.kind] && s.action !== '__unknown__' ? h('span.quiet', null, ` (${kindNotes[s.kind]})`) : null;
+
+const arrival = s => s.late ? h('span.tag', { title: `Spex received it at ${moment(s.time)}, after a step that happened later` }, 'arrived late') : null;
+
+const toldTwice = s => s.told_twice ? h('span.quiet', null, ' (told by a program and by a source)') : null;
+
+const broke = rules => rules?.length ? `, and broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : null;
+
+// revised says what a step was before a late step changed that.
+const revised = ({ revision: r }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, after a late step. At first it was ${r.conformance}`,
+  r.transition ? [', as ', step(r.transition)] : null, broke(r.broken_rules), '.') : null;
+
+export const isSetAside = s => s.kind === 'STEP_KIND_SET_ASIDE';
+
+export const toRule = (spec, version, rule) => h('a', { href: ruleLink(spec, version, rule) }, name(rule));
+
+export const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))}`, null, ruleMark(wordOf(f)), f.rule ? [' ', toRule(spec, version, f.rule)] : null, ': ', name(f.explanation));
+
+// violatedBy returns the rules that a step broke, or whose deadline it opened in vain.
+export const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
+
+function line(spec, version, s, before, longest, label) {
+  const kind = styleOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
+  // The explanation of a step repeats those of its findings. If nothing else is left but that it was moved, there is no deviation to review.
+  const why = s.findings.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim(), deviates = kind && (why && !why.startsWith('The step was moved') || !s.findings.length);
+  const consequence = s.origin?.deviates;
+  const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
+  const look = violatedBy(s).length || s.timed_out ? 'violates' : kind;
+  return h(`li${look ? '.' + look : ''}${label === undefined ? '' : '.here'}`, { id: `step-${s.seq}`, 'data-key': s.seq },
+    h('span.seq', { title: 'Steps are numbered as they arrive' }, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
+    h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
+    h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [' → ', name(s.state)], kindNote(s), toldTwice(s), arrival(s),
+      label ? h('span.tag.marked', null, label) : null, dataOf(s), provenanceOf(s),
+      deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
+        kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
+      s.findings.map(f => finding(spec, version, f)), why && !deviates ? h('p.quiet', null, name(why)) : null, revised(s),
+      s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
+}
+
+// withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
+function withoutRows(s) {
+  const ofRows = s.findings.filter(f => f.existing_rows), findings = s.findings.filter(f => !f.existing_rows);
+  const explanation = ofRows.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim();
+  return { ...s, findings, explanation, conformance: ofRows.length && !explanation && s.conformance === 'forbidden' ? 'ok' : s.conformance };
+}
+
+const placeOf = s => Number(s.place) || Number(s.seq); // an older server has no places
+
+// shownSteps returns the steps that have happened, in their order.
+export const shownSteps = stored => stored.filter(s => !isSetAside(s)).map(withoutRows).sort((a, b) => placeOf(a) - placeOf(b));
+
+// historyOf lists steps of an instance. marked has the label, or '', for the number of each step that is to stand out.
+export function historyOf(instance, steps, marked) {
+  const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
+  return h('ol.run', null, steps.map((s, n) => line(instance.spec, instance.spec_version, s, steps[n - 1], longest, marked.get(s.seq))));
+}

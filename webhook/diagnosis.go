@@ -1,0 +1,71 @@
+package webhook
+
+import (
+	"context"
+
+	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/webhook/digest"
+	"github.com/spexio/spex/webhook/format"
+)
+
+// diagnoser is a Cluster that can say what the instances of a deviation have in common.
+type diagnoser interface {
+	Diagnose(context.Context, *spexv1.DiagnoseRequest) (*spexv1.DiagnoseResponse, error)
+}
+
+// releaseDecisions are Decisions that can name the release of a fix.
+type releaseDecisions interface{ NamesRelease(*spexv1.Report) bool }
+
+type deviationName struct{ namespace, id string }
+
+// diagnose returns the diagnosis for a message. If that cannot be had in time, it returns none, and the message goes without.
+// The catalog does not keep the lines, since they quote the values of instances.
+func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines []string) {
+	from, canAsk := c.(diagnoser)
+	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked
+	if !canAsk || !aboutDeviation {
+		return nil
+	}
+	defer panics.Recover(func(p *panics.Panic) {
+		s.log.Error("a diagnosis caused a panic; the notification goes without it", "error", p)
+	})
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	resp, err := from.Diagnose(ctx, &spexv1.DiagnoseRequest{Namespace: m.Namespace, Id: m.Deviation})
+	if err != nil {
+		s.log.Debug("could not diagnose a deviation; the notification goes without that", "deviation", m.Deviation, "error", err)
+	}
+	return resp.GetLines()
+}
+
+// releaseStates has the states of deviations that are fixed in a release. They hold for the reports that had arrived when it was made.
+type releaseStates map[deviationName]string
+
+// of returns the state of the deviation of a report, by the findings that have settled. If that cannot be told, it returns triage.Open:
+// the report is then told, but not as back.
+func (known releaseStates) of(ctx context.Context, c Cluster, r *spexv1.Report) string {
+	name := deviationName{r.GetNamespace(), r.GetDeviationId()}
+	if state, asked := known[name]; asked {
+		return state
+	}
+	known[name] = triage.Open
+	from, canAsk := c.(lister)
+	if !canAsk {
+		return triage.Open
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	list, _ := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
+		Namespace: name.namespace, Spec: r.GetSpec(), Ids: []string{name.id}, OnlyList: true, Limit: maxListed,
+		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
+	})
+	for _, d := range list.GetList() {
+		if d.GetState() == triage.Back || len(list.GetFailures()) == 0 {
+			known[name] = d.GetState()
+		}
+	}
+	return known[name]
+}
