@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/settings"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -33,6 +35,25 @@ func CheckAffected(r *spexv1.ListAffectedRequest) error {
 	}
 	r.PageSize = cmp.Or(r.PageSize, defaultAffectedPage)
 	return c.err
+}
+
+// provenance checks where a step came from. It has no limits, since package provenance cuts what is too long.
+func (c *checks) provenance(sender *typesv1.Sender, trace string, tx *typesv1.Transaction) {
+	if sender != nil {
+		c.texts("sender", sender.Service, sender.Release, sender.Replica)
+	}
+	if tx != nil {
+		c.texts("transaction", tx.Id, tx.Changes)
+	}
+	c.texts("trace_id", trace)
+}
+
+func (c *checks) texts(field string, values ...string) {
+	for _, v := range values {
+		if !utf8.ValidString(v) {
+			c.add(Malformed(field, "is not UTF-8", "encode it as UTF-8"))
+		}
+	}
 }
 
 // LinkTraces gives each step that has a trace its link, if the cluster has the setting trace_url. A step may be nil.

@@ -33,6 +33,9 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 	fields := (&spexv1.TransitionRequest{}).ProtoReflect().Descriptor().Fields()
 	for i := fields.ByName("from_state").Index(); i < fields.Len(); i++ {
 		r := &spexv1.TransitionRequest{Action: "go", ToState: "on"}
+		if name := fields.Get(i).Name(); name == "sender" || name == "trace_id" || name == "transaction" {
+			continue // see TestProvenanceIsDroppedBelowItsLevel
+		}
 		filled.Field(r, fields.Get(i), "text")
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
@@ -43,6 +46,19 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
 		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
 			t.Errorf("%s: %v below the level, %v from it on", fields.Get(i).Name(), below, from)
+		}
+	}
+}
+
+func TestProvenanceIsDroppedBelowItsLevel(t *testing.T) {
+	for _, r := range []*spexv1.TransitionRequest{{Sender: &typesv1.Sender{Release: "1"}}, {TraceId: "t"}, {Transaction: &typesv1.Transaction{Id: "7"}}} {
+		r.Action, r.ToState = "go", "on"
+		for _, level := range []uint32{feature.Senders, feature.Senders - 1} {
+			err := CheckStep(fsm.Cluster{FeatureLevel: level}, r)
+			stamp := StepCommand(r, nil).GetStep().GetStamp()
+			if err != nil || (stamp != "") != (level == feature.Senders) {
+				t.Errorf("level %d: stamp %q, %v", level, stamp, err)
+			}
 		}
 	}
 }

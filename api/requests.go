@@ -24,6 +24,7 @@ func CheckInit(r *spexv1.InitInstanceRequest, ids RequestIDs) error {
 	}
 	c.add(spec.CheckMeta(r.Meta))
 	c.eventTime("event_time", &r.EventTime)
+	c.provenance(r.Sender, r.TraceId, nil)
 	c.commandSize(r)
 	c.requestID(ids, &r.RequestId, false, "")
 	return c.err

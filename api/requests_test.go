@@ -174,19 +174,23 @@ type requestRules struct {
 }
 
 func apiRules() map[string]requestRules {
+	senders := []fieldValue{{"long", &typesv1.Sender{Release: text(1000)}, fine}, {"no text", &typesv1.Sender{Replica: "\xff"}, invalid}}
+	traces := []fieldValue{{"long", text(1000), fine}, {"no text", "\xff", invalid}}
 	return map[string]requestRules{
 		"InitInstance": {
 			&spexv1.InitInstanceRequest{Spec: "s", Id: "i"},
 			func(m proto.Message) error { return CheckInit(m.(*spexv1.InitInstanceRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "spec": specNames, "spec_version": nil, "id": ids,
 				"initial_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...), "meta": fieldMaps(64, 8<<10),
-				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil, "event_clock": nil, "doubt_millis": nil},
+				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil, "event_clock": nil, "doubt_millis": nil,
+				"sender": senders, "trace_id": traces},
 		},
 		"Transition": {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s"},
 			func(m proto.Message) error { return CheckTransition(m.(*spexv1.TransitionRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "id": ids, "action": orEmpty(actions),
 				"from_state": orEmpty(states), "position": positions(), "reading": nil, "spec": orEmpty(specNames), "meta": fieldMaps(64, 8192), "spec_version": nil, "event_clock": nil, "min_catalog_index": nil,
+				"sender": senders, "trace_id": traces, "transaction": {{"no text", &typesv1.Transaction{Changes: "\xff"}, invalid}},
 				"adopt": needsSpec, "begins": needsSpec, "snapshot": needsSpec, "resync": needsSpec, "skip_unknown": {{"set", true, fine}}, "forget": {{"set", true, fine}},
 				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
@@ -289,6 +293,7 @@ func apiRules() map[string]requestRules {
 			&spexv1.MarkDeviationsRequest{Ids: []string{"0123456789"}, State: "known", Owner: "o", Note: "n"},
 			func(m proto.Message) error { return CheckMark(m.(*spexv1.MarkDeviationsRequest)) },
 			map[string][]fieldValue{"namespace": namespaces, "ids": deviationIDs, "until": moments,
+				"release": {{"of a known deviation", "2.4.0", invalid}, {"long", text(129), limit}}, "assign": {{"with a state", true, invalid}},
 				"state": {{"fixed", "fixed", fine}, {"back", "back", invalid}, {"empty", "", invalid}},
 				"owner": {{"empty", "", invalid}, {"long", text(MaxOwnerBytes + 1), limit}}, "note": {{"empty", "", invalid}, {"long", text(MaxReasonBytes + 1), limit}}},
 		},

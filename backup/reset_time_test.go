@@ -198,8 +198,9 @@ func TestAResetKnowsEveryTime(t *testing.T) {
 		notOfLogs  = "event_time first_event_time last_event_time quiet_until happened idle_due deadline expires_at Decision.until within again recovered commit_time held_nanos tolerance_nanos row_time fallback_time "
 		requestIDs = "evicted_through ahead_times ErasedRequests.time "
 		dropped    = "seal_deadline dropped_at "
+		counts     = "ReleaseRecord.findings ImpactRecord.noted "
 	)
-	others := strings.Fields(ownCode + notOfLogs + requestIDs + dropped)
+	others := strings.Fields(ownCode + notOfLogs + requestIDs + dropped + counts)
 	seen := map[protoreflect.Name]bool{"ShardHeader": true, "CatalogHeader": true, "StageRecord": true, "Change": true, "Duration": true, "Timestamp": true}
 	var visit func(protoreflect.MessageDescriptor)
 	visit = func(m protoreflect.MessageDescriptor) {

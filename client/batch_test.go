@@ -131,7 +131,7 @@ func TestBatchDoubtsAllLostSteps(t *testing.T) {
 func TestBatchKeepsInstancesTogether(t *testing.T) {
 	links := []*callLink{{}, {}, {}, {}}
 	found := 0
-	parts := new(Client).divide(steps("x1", "y1", "x2", "x3"), func(instanceKey) *callLink {
+	parts := new(Client).divide(t.Context(), steps("x1", "y1", "x2", "x3"), func(instanceKey) *callLink {
 		found++
 		return links[found-1]
 	})

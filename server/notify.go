@@ -33,3 +33,7 @@ func (d decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
 func (d decisions) StateOf(r *spexv1.Report, now time.Time) (string, time.Time) {
 	return d.s.Node().Decisions().StateOf(r, now)
 }
+
+func (d decisions) NamesRelease(r *spexv1.Report) bool {
+	return d.s.Node().Decisions().NamesRelease(r)
+}

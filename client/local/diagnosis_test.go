@@ -82,7 +82,7 @@ func diagnosePlanted(t *testing.T, seed uint64, hasCause func(plantedOrder) bool
 }
 
 func TestAPlantedCauseStandsFirst(t *testing.T) {
-	long.Only(t)
+	long.OnlyOnce(t)
 	for want, hasCause := range plantedCauses {
 		first, alone := 0, 0
 		for seed := range uint64(20) {

@@ -93,6 +93,8 @@ func answerHostile(stream grpc.ServerStream) error {
 		}
 	case *spexv1.ListInstancesResponse:
 		a.NextPageToken = ""
+	case *spexv1.ListAffectedResponse:
+		a.NextPageToken = ""
 	case *spexv1.MigrateInstancesResponse:
 		a.NextPageToken = ""
 	case *spexv1.EraseInstancesResponse:

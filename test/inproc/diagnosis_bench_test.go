@@ -4,6 +4,8 @@ package inproc
 
 import (
 	"context"
+	"encoding/binary"
+	"encoding/hex"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -27,18 +29,21 @@ func usedProcessorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
+func randomTrace(context.Context) string {
+	var id [16]byte
+	binary.BigEndian.PutUint64(id[:], rand.Uint64())
+	binary.BigEndian.PutUint64(id[8:], rand.Uint64())
+	return hex.EncodeToString(id[:])
+}
+
 // BenchmarkStepsWithSenders reports the processor time of three servers and their client for a step, and the factor for a step with a
 // sender and a trace. Each kind has its own cluster, and the two take turns, since the speed of a machine varies.
 func BenchmarkStepsWithSenders(b *testing.B) {
 	const callers, sales = 256, 8
 	actions := []string{"pay", "ship", "track", "track", "track", "track", "close"}
-	traces := make([]string, 1<<16)
-	for i := range traces {
-		traces[i] = fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64())
-	}
 	stamped := client.Options{
 		Sender:  &client.Sender{Service: "checkout", Release: "2.14.3", Replica: "checkout-7d9f8b6c5d-x2k4p"},
-		TraceID: func(context.Context) string { return traces[rand.N(len(traces))] },
+		TraceID: randomTrace,
 	}
 	var clients []*client.Client
 	for _, opts := range []client.Options{{Sender: &client.Sender{}}, stamped} {

@@ -13,15 +13,14 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 const tracedSpec = "name: sale\nmodel: specification\ntransitions: [[unpaid, pay, paid], [paid, ship, shipped], [shipped, track, shipped], [shipped, close, closed]]\n"
 
-var unpaidShipment = ledger.Key{Spec: "sale", Kind: ledger.Step, Transition: model.Transition{From: "unpaid", Action: "ship", To: "shipped"}}.ID()
+// unpaidShipment is the id of the deviation unpaid --[ship]-> shipped.
+const unpaidShipment = "2ba45ef173"
 
 // tracedShop takes the steps of sales, and reads what Spex says about those that were shipped unpaid.
 type tracedShop struct {
@@ -40,13 +39,13 @@ func (s tracedShop) apply(more string) {
 	s.must(s.cl.ApplyYAML(s.Context(), "sale.yaml", []byte(tracedSpec+more)))
 }
 
-func (s tracedShop) ship(id, release string, paid bool) {
+func (s tracedShop) ship(id, release string, paid bool, opts ...client.StepOption) {
 	sender := client.WithSender(&client.Sender{Service: "shop", Release: release})
 	mustInit(s, s.cl, "sale", id)
 	if paid {
 		step(s, s.cl, id, "pay", "paid", sender)
 	}
-	step(s, s.cl, id, "ship", "shipped", sender)
+	step(s, s.cl, id, "ship", "shipped", append(opts, sender)...)
 	time.Sleep(10 * time.Millisecond)
 }
 
@@ -151,7 +150,7 @@ func TestFixedInARelease(t *testing.T) {
 			s.ship(fmt.Sprint("good-", i), "z", true)
 		}
 		for i := range 6 {
-			s.ship(fmt.Sprint("bad-", i), "y", false)
+			s.ship(fmt.Sprint("bad-", i), "y", false, client.WithEventTime(time.Now())) // the message waits until the first has settled
 		}
 		time.Sleep(20 * time.Second)
 		want := []string{"100 % have release = y, against 17 % of all.", "First seen in release y of shop."}
@@ -218,9 +217,9 @@ func TestAStepKeepsWhereItCameFrom(t *testing.T) {
 		s.must(s.cl.TransitionBatch(ctx, []*spexv1.TransitionRequest{held}))
 
 		// Release 1 leaves a step in its directory, and release 2 sends it.
-		c.MustStop(0)
 		opts := client.Options{Sender: &client.Sender{Release: "1"}, TraceID: func(context.Context) string { return "a/b c" }, Async: client.Async{Dir: t.TempDir()}}
 		first := c.ClientWith(opts, 0)
+		c.MustStop(0)
 		s.must(nil, first.TransitionAsync(ctx, "a", "pay", "paid", client.WithRequestID("payment")))
 		s.must(nil, first.Close())
 		c.Relaunch(0)

@@ -130,9 +130,11 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 		add(d)
 	}
 	waiting := map[string]bool{}
+	omitted := map[string]leftOut{}
 	maps.DeleteFunc(sums, func(_ string, s *sum) bool {
 		withdraw(s.DeviationInfo)
 		if hasUnsettled(s.DeviationInfo) && !awaits(req, checked, s.Spec) {
+			omitted[s.Id] = leftOut{findings: int64(s.Unsettled), after: SettledUntil(checked, s.Spec).UnixNano()}
 			leaveOutUnsettled(s.DeviationInfo)
 			waiting[s.Id] = true
 		}
@@ -144,7 +146,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	list := make([]*spexv1.DeviationInfo, 0, len(sums))
 	for _, s := range sums {
 		spec := f.Specs[s.Spec]
-		spec.onlySettled = waiting[s.Id]
+		spec.leftOut = omitted[s.Id]
 		spec.Judge(s.DeviationInfo, s.versions, now)
 		list = append(list, s.DeviationInfo)
 	}

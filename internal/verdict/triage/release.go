@@ -19,7 +19,19 @@ type fix struct {
 	decision *statev1.Decision
 	// all has the releases of the specification, and faulty those of the deviation. Either may be nil.
 	all, faulty *statev1.ImpactRecord
-	onlySettled bool
+	leftOut     leftOut
+}
+
+// leftOut describes the findings of a deviation that a list leaves out, since they have not settled.
+type leftOut struct {
+	findings int64
+	// after is the time after which they were stored, in Unix nanoseconds.
+	after int64
+}
+
+// mayCover reports whether all findings of a release may be among them.
+func (l leftOut) mayCover(r *statev1.ReleaseRecord) bool {
+	return r.FirstTime > l.after && r.Findings <= l.findings
 }
 
 // judge reports whether a deviation is back, and adds the reason to its triage. afterMark says whether it has happened since the decision.
@@ -35,7 +47,7 @@ func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 		if since != 0 {
 			d.Triage.ReleaseUnseen = false
 		}
-		if r.Findings <= 0 || f.onlySettled && r.FirstTime > nanos(d.LastStoredTime) {
+		if r.Findings <= 0 || f.leftOut.mayCover(r) {
 			continue
 		}
 		hasFix := release.Name() == f.decision.Release || since != 0 && f.firstSeen(r) > since

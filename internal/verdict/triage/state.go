@@ -43,8 +43,8 @@ type Spec struct {
 	// Impacts has the sums of all shards for the deviations that are fixed in a release, and for the empty id; see package impact.
 	Impacts map[string]*statev1.ImpactRecord
 
-	// onlySettled is set if the deviation to judge lacks its findings that have not settled. Impacts still has them.
-	onlySettled bool
+	// leftOut has the findings that the deviation to judge lacks. Impacts still has them.
+	leftOut leftOut
 }
 
 func (s Spec) newest() *Version {
@@ -95,7 +95,7 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 		decide(&spexv1.Triage{State: Fixed, ByVersion: allowing.Number, Time: timestamppb.New(allowing.Applied)}, last > allowing.Applied.UnixNano())
 	}
 	if d.Triage.GetRelease() != "" {
-		again = fix{m, s.Impacts[""], s.Impacts[d.Id], s.onlySettled}.judge(d, again)
+		again = fix{m, s.Impacts[""], s.Impacts[d.Id], s.leftOut}.judge(d, again)
 	}
 	switch t := d.Triage; {
 	case t == nil, t.State == Known && !isKnown(t, now):

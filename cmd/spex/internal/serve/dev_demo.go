@@ -145,12 +145,11 @@ func watchOverdue(ctx context.Context, c *client.Client) (reports <-chan client.
 
 // demoPast stores the orders with which the demo begins, so that each cause can be told from chance at once.
 func demoPast(ctx context.Context, c *client.Client) error {
-	steps := pastOrders()
-	old := slices.IndexFunc(steps, func(st *spexv1.TransitionRequest) bool { return st.Sender.Release == demoOldRelease })
-	if _, err := demoSteps(ctx, c, steps[old:old+1]); err != nil { // releases are ordered by their first steps
+	before, steps := pastOrders()
+	if _, err := demoSteps(ctx, c, before); err != nil {
 		return err
 	}
-	for part := range slices.Chunk(slices.Delete(steps, old, old+1), client.MaxBatch) {
+	for part := range slices.Chunk(steps, client.MaxBatch) {
 		if _, err := demoSteps(ctx, c, part); err != nil {
 			return err
 		}

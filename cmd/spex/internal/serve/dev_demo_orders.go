@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -62,20 +63,27 @@ var (
 	}
 )
 
-// pastOrders returns the steps of the orders with which the demo begins.
-func pastOrders() (steps []*spexv1.TransitionRequest) {
+// pastOrders returns the steps of the orders with which the demo begins: those from before the new release, and the others.
+func pastOrders() (before, steps []*spexv1.TransitionRequest) {
 	const correct = 300
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range correct {
 		steps = append(steps, demoRuns[i%len(demoRuns)].order(random)...)
 	}
 	for bug, orders := range []int{20, 8, 5, 14} {
-		for range orders {
-			steps = append(steps, demoBugs[bug].order(random)...)
+		for i := range orders {
+			order := demoBugs[bug].order(random)
+			if i < orders/2 && !slices.ContainsFunc(order, ofNewRelease) {
+				before = append(before, order...)
+			} else {
+				steps = append(steps, order...)
+			}
 		}
 	}
-	return steps
+	return before, steps
 }
+
+func ofNewRelease(step *spexv1.TransitionRequest) bool { return step.Sender.Release == demoNewRelease }
 
 // order returns the steps of a new order.
 func (r demoRun) order(random *rand.Rand) []*spexv1.TransitionRequest {
