@@ -4,9 +4,9 @@ import (
 	"encoding/csv"
 	"io"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
+
+	"github.com/spexio/spex/internal/text/sheettext"
 )
 
 // CSV writes a row for each finding.
@@ -27,8 +27,8 @@ func (c *CSV) Add(res *Result) error {
 			at = f.Time.Format(time.RFC3339Nano)
 		}
 		err := c.w.Write([]string{
-			asText(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), asText(f.Step.From), asText(f.Step.Action), asText(f.Step.To), asText(f.Rule),
-			strconv.FormatBool(f.Tied), asText(f.Reason),
+			sheettext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), sheettext.Cell(f.Step.From), sheettext.Cell(f.Step.Action), sheettext.Cell(f.Step.To), sheettext.Cell(f.Rule),
+			strconv.FormatBool(f.Tied), sheettext.Cell(f.Reason),
 		})
 		if err != nil {
 			return err
@@ -41,23 +41,4 @@ func (c *CSV) Add(res *Result) error {
 func (c *CSV) Flush() error {
 	c.w.Flush()
 	return c.w.Error()
-}
-
-// asText puts an apostrophe where a spreadsheet would begin a formula: at the beginning of the cell, and after the characters at which
-// spreadsheets with other settings begin a new one.
-func asText(cell string) string {
-	var b strings.Builder
-	done, begins := 0, true
-	for i, r := range cell {
-		if begins && strings.ContainsRune("=+-@＝＋－＠", r) {
-			b.WriteString(cell[done:i])
-			b.WriteByte('\'')
-			done = i
-		}
-		begins = r == ';' || r == '\t' || r == '\n' || r == '\r' || begins && (r == '"' || unicode.IsSpace(r))
-	}
-	if b.Len() == 0 {
-		return cell
-	}
-	return b.String() + cell[done:]
 }

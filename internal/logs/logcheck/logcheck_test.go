@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/text/sheettext"
 	"github.com/spexio/spex/spec"
 )
 
@@ -132,7 +133,7 @@ func TestCellsStayText(t *testing.T) {
 		"": "", "o-1": "o-1", "a=b": "a=b", "=1": "'=1", "+1": "'+1", "-1": "'-1", "@a": "'@a", " =1": " '=1", "＝1": "'＝1",
 		"a;=1": "a;'=1", `a;"=1`: `a;"'=1`, "a\t+1\n-1": "a\t'+1\n'-1",
 	} {
-		if got := asText(cell); got != want {
+		if got := sheettext.Cell(cell); got != want {
 			t.Errorf("%q becomes %q, want %q", cell, got, want)
 		}
 	}
