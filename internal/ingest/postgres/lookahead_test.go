@@ -8,7 +8,7 @@ import (
 )
 
 func TestARecordKnowsItsWholeTransaction(t *testing.T) {
-	f := newFixture(t, nil, plainTable+"insert into t values (1, 'a');")
+	f := newFixture(t, shared, plainTable+"insert into t values (1, 'a');"+published)
 	f.start()
 	f.settle()
 	f.sql("update t set state = 'b'; insert into t values (2, 'a'), (3, 'a')")

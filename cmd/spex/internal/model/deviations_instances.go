@@ -12,7 +12,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/text/termtext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -78,8 +77,10 @@ func listAffected(ctx context.Context, a *cli.App, c *client.Client, req *spexv1
 		if err != nil {
 			return err
 		}
-		if _, err := io.WriteString(a.Stdout, termtext.Lines(page.GetCsv())); err != nil {
-			return err
+		if req.Csv {
+			if err := writeCSV(a, page.GetCsv()); err != nil {
+				return err
+			}
 		}
 		counts = cmp.Or(counts, page.GetAffected())
 		list = append(list, cli.MapSlice(page.GetInstances(), affectedToJSON)...)
@@ -93,6 +94,13 @@ func listAffected(ctx context.Context, a *cli.App, c *client.Client, req *spexv1
 	return a.Emit(affectedListJSON{affectedCountsToJSON(counts), list}, func(w io.Writer, p cli.Painter) {
 		drawAffected(w, p, list)
 		cli.Printf(w, "%s\n", counts.GetText())
+	})
+}
+
+func writeCSV(a *cli.App, rows string) error {
+	return a.WriteDocument(func(w io.Writer) error {
+		_, err := w.Write([]byte(rows))
+		return err
 	})
 }
 
