@@ -66,6 +66,16 @@ func packStamp(b []byte, h *history, seq uint64) []byte {
 	return b
 }
 
+// packedStampSize estimates the packed bytes for each stamp of a history, from the step at an index and the one before it.
+func packedStampSize(h *history, at int) int {
+	stamp := string(h.steps.At(at).stamp)
+	head := stamp[:max(0, len(stamp)-traceDigits)]
+	if at == 0 || !strings.HasPrefix(string(h.steps.At(at-1).stamp), head) {
+		return len(stamp)
+	}
+	return 1 + traceDigits/2 + len(head)/h.len()
+}
+
 // unpackStamp reads the stamp of the next step of a history.
 func unpackStamp(u *unpacker, h *history) provenance.Stamp {
 	flags := u.uvarint()
