@@ -50,6 +50,7 @@ func run(args []string, descriptors io.Reader) error {
 	}
 	addBearerScheme(doc)
 	typeErrorDetails(doc.Components.Schemas)
+	allowNumericID(doc.Components.Schemas)
 	correctOperations(doc)
 	text, err := json.MarshalIndent(doc, "", " ")
 	if err != nil {
@@ -154,6 +155,17 @@ func typeErrorDetails(schemas openapi3.Schemas) {
 		openapi3.NewObjectSchema().WithProperty("@type", openapi3.NewStringSchema()).NewRef(),
 	}}
 	schemas["google.rpc.Status"].Value.Properties["details"].Value.Items = detail.NewRef()
+}
+
+// allowNumericID says that the id of a step or a beginning may be a number.
+func allowNumericID(schemas openapi3.Schemas) {
+	for name, schema := range schemas {
+		if name == "spex.v1.TransitionRequest" || strings.HasSuffix(name, "InitInstanceBody") {
+			id := openapi3.NewOneOfSchema(openapi3.NewStringSchema(), openapi3.NewFloat64Schema())
+			id.Description = "A number is taken as its text."
+			schema.Value.Properties["id"] = id.NewRef()
+		}
+	}
 }
 
 // correctOperations gives each body its own media types, where OpenAPI 2.0 has one list for a call,

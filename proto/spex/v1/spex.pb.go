@@ -596,7 +596,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -1826,8 +1826,14 @@ func (x *StepResponse) GetWithdrawnSeqs() []uint64 {
 
 type TransitionBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Up to 1,000.
-	Transitions   []*TransitionRequest `protobuf:"bytes,1,rep,name=transitions,proto3" json:"transitions,omitempty"`
+	// Up to 1,000. A step with `begins` and `spec` begins its instance. A bad step gets an error as its result, and so do the later steps
+	// of its instance. Over HTTP, the message of such an error begins with the index of the step.
+	Transitions []*TransitionRequest `protobuf:"bytes,1,rep,name=transitions,proto3" json:"transitions,omitempty"`
+	// The result of a step whose conformance is "ok" gets no response, only its request id. Servers of earlier releases refuse this field
+	// and the next.
+	Brief bool `protobuf:"varint,1100,opt,name=brief,proto3" json:"brief,omitempty"`
+	// Up to 64 counts of steps that will never be sent. They need feature level 10.
+	Dropped       []*DroppedSteps `protobuf:"bytes,1101,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1869,6 +1875,84 @@ func (x *TransitionBatchRequest) GetTransitions() []*TransitionRequest {
 	return nil
 }
 
+func (x *TransitionBatchRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
+func (x *TransitionBatchRequest) GetDropped() []*DroppedSteps {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+// DroppedSteps counts the steps that a client has given up, for example because its queue was full. The list of deviations shows them
+// as not checked.
+type DroppedSteps struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// A random number that the client picks at its start.
+	Run uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
+	// All dropped steps of the run, so that a repeated request counts once. Up to 2^40.
+	Count         uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DroppedSteps) Reset() {
+	*x = DroppedSteps{}
+	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DroppedSteps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DroppedSteps) ProtoMessage() {}
+
+func (x *DroppedSteps) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DroppedSteps.ProtoReflect.Descriptor instead.
+func (*DroppedSteps) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DroppedSteps) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DroppedSteps) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *DroppedSteps) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 type TransitionResult struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1883,7 +1967,7 @@ type TransitionResult struct {
 
 func (x *TransitionResult) Reset() {
 	*x = TransitionResult{}
-	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +1979,7 @@ func (x *TransitionResult) String() string {
 func (*TransitionResult) ProtoMessage() {}
 
 func (x *TransitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +1992,7 @@ func (x *TransitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionResult.ProtoReflect.Descriptor instead.
 func (*TransitionResult) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{8}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransitionResult) GetRequestId() string {
@@ -1969,7 +2053,7 @@ type TransitionBatchResponse struct {
 
 func (x *TransitionBatchResponse) Reset() {
 	*x = TransitionBatchResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2065,7 @@ func (x *TransitionBatchResponse) String() string {
 func (*TransitionBatchResponse) ProtoMessage() {}
 
 func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2078,7 @@ func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionBatchResponse.ProtoReflect.Descriptor instead.
 func (*TransitionBatchResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TransitionBatchResponse) GetResults() []*TransitionResult {
@@ -2016,7 +2100,7 @@ type CallsRequest struct {
 
 func (x *CallsRequest) Reset() {
 	*x = CallsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2112,7 @@ func (x *CallsRequest) String() string {
 func (*CallsRequest) ProtoMessage() {}
 
 func (x *CallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2125,7 @@ func (x *CallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsRequest.ProtoReflect.Descriptor instead.
 func (*CallsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CallsRequest) GetCalls() []*Call {
@@ -2075,7 +2159,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2171,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2184,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Call) GetTag() uint64 {
@@ -2192,7 +2276,7 @@ type CallsResponse struct {
 
 func (x *CallsResponse) Reset() {
 	*x = CallsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2288,7 @@ func (x *CallsResponse) String() string {
 func (*CallsResponse) ProtoMessage() {}
 
 func (x *CallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2301,7 @@ func (x *CallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsResponse.ProtoReflect.Descriptor instead.
 func (*CallsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CallsResponse) GetAnswers() []*Answer {
@@ -2250,7 +2334,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2346,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2359,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Answer) GetTag() uint64 {
@@ -2374,7 +2458,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2470,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2483,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Routes) GetRanges() []*SlotRange {
@@ -2426,7 +2510,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2522,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2535,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SlotRange) GetFirstSlot() uint32 {
@@ -2481,7 +2565,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2577,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2590,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetInstanceRequest) GetNamespace() string {
@@ -2595,7 +2679,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2691,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2704,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Instance) GetNamespace() string {
@@ -2863,7 +2947,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2959,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2972,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Expectation) GetRule() string {
@@ -2975,7 +3059,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3071,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3084,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -3192,7 +3276,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3204,7 +3288,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3217,7 +3301,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -3264,7 +3348,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3360,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3373,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -3358,7 +3442,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3454,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3467,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -3468,7 +3552,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3480,7 +3564,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3493,7 +3577,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -3583,7 +3667,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3679,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3692,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -3646,7 +3730,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3742,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3755,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3744,7 +3828,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3840,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3853,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -3813,7 +3897,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +3909,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +3922,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -3887,7 +3971,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +3983,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +3996,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -3985,7 +4069,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4081,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,7 +4094,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -4080,7 +4164,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4176,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4189,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -4162,7 +4246,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4258,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4271,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4335,7 +4419,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4431,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4444,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -4395,7 +4479,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +4491,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +4504,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -4452,7 +4536,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4548,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4561,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -4534,7 +4618,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4546,7 +4630,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4559,7 +4643,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -4633,7 +4717,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4729,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4742,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -4706,7 +4790,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4718,7 +4802,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4731,7 +4815,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -4757,7 +4841,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4853,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4866,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -4801,7 +4885,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4813,7 +4897,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4826,7 +4910,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -4858,7 +4942,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4870,7 +4954,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4883,7 +4967,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -4967,7 +5051,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5063,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5076,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5023,7 +5107,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5035,7 +5119,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5048,7 +5132,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5101,7 +5185,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5113,7 +5197,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5126,7 +5210,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5191,7 +5275,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5287,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5300,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5272,7 +5356,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5368,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5381,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5327,7 +5411,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5339,7 +5423,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5352,7 +5436,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -5393,7 +5477,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5489,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5502,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -5477,7 +5561,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5573,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5586,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -5542,7 +5626,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5638,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5651,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -5616,7 +5700,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5628,7 +5712,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5641,7 +5725,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -5680,7 +5764,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5776,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +5789,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -5746,7 +5830,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +5842,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +5855,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -5798,7 +5882,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5810,7 +5894,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5823,7 +5907,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -5885,7 +5969,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5897,7 +5981,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5910,7 +5994,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6068,7 +6152,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6080,7 +6164,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6093,7 +6177,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6127,7 +6211,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6139,7 +6223,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6152,7 +6236,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6209,7 +6293,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6221,7 +6305,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6234,7 +6318,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6286,7 +6370,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6298,7 +6382,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6311,7 +6395,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Triage) GetState() string {
@@ -6428,7 +6512,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6440,7 +6524,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6453,7 +6537,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Checked) GetSpec() string {
@@ -6545,7 +6629,7 @@ type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "never_begun", "refused", "unaccounted", "too_late", "data_differs", "order_unknown", "unsettled", "due", "log_ahead", "shard", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "unsettled", "due", "log_ahead", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6589,7 +6673,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +6685,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +6698,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -6801,7 +6885,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +6897,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +6910,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Account) GetSpec() string {
@@ -6917,7 +7001,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6929,7 +7013,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6942,7 +7026,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7101,7 +7185,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +7197,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +7210,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -7451,7 +7535,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7463,7 +7547,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7476,7 +7560,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -7532,7 +7616,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7544,7 +7628,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7557,7 +7641,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -7637,7 +7721,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7649,7 +7733,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7662,7 +7746,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -7713,7 +7797,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7725,7 +7809,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7738,7 +7822,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -7822,7 +7906,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7834,7 +7918,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7847,7 +7931,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -7904,7 +7988,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7916,7 +8000,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7929,7 +8013,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -7971,7 +8055,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7983,7 +8067,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7996,7 +8080,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8068,7 +8152,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8080,7 +8164,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8093,7 +8177,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8195,7 +8279,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8207,7 +8291,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8220,7 +8304,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8263,7 +8347,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8275,7 +8359,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8288,7 +8372,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8321,7 +8405,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8333,7 +8417,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8346,7 +8430,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -8402,7 +8486,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8414,7 +8498,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8427,7 +8511,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -8491,7 +8575,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8503,7 +8587,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8516,7 +8600,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GraphState) GetName() string {
@@ -8590,7 +8674,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8602,7 +8686,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8615,7 +8699,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -8686,7 +8770,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8698,7 +8782,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8711,7 +8795,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -8754,7 +8838,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8766,7 +8850,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8779,7 +8863,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -8880,7 +8964,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8892,7 +8976,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8905,7 +8989,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9022,7 +9106,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9034,7 +9118,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9047,7 +9131,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9097,7 +9181,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9109,7 +9193,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9122,7 +9206,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9162,7 +9246,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9174,7 +9258,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9187,7 +9271,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9242,7 +9326,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9254,7 +9338,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9267,7 +9351,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9317,7 +9401,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9329,7 +9413,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9342,7 +9426,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -9511,7 +9595,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9523,7 +9607,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9536,7 +9620,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -9645,7 +9729,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9657,7 +9741,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9670,7 +9754,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -9772,7 +9856,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9784,7 +9868,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9797,7 +9881,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -9915,7 +9999,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9927,7 +10011,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9940,7 +10024,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -9988,7 +10072,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10000,7 +10084,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10013,7 +10097,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10052,7 +10136,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10064,7 +10148,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10077,7 +10161,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 type GetVersionResponse struct {
@@ -10102,7 +10186,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10114,7 +10198,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10127,7 +10211,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10217,7 +10301,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10229,7 +10313,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10242,7 +10326,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10295,7 +10379,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +10391,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +10404,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 type GetSettingsResponse struct {
@@ -10334,7 +10418,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10346,7 +10430,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10359,7 +10443,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10392,7 +10476,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10404,7 +10488,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10417,7 +10501,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -10475,7 +10559,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10487,7 +10571,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10500,7 +10584,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -10544,7 +10628,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10556,7 +10640,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10569,7 +10653,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -10635,7 +10719,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10647,7 +10731,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10660,7 +10744,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -10699,7 +10783,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10711,7 +10795,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10724,7 +10808,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 type GetPlanResponse struct {
@@ -10751,7 +10835,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10763,7 +10847,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10776,7 +10860,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -10846,7 +10930,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10858,7 +10942,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10871,7 +10955,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -10901,7 +10985,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10913,7 +10997,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10926,7 +11010,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -10970,7 +11054,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10982,7 +11066,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10995,7 +11079,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11030,7 +11114,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11042,7 +11126,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11055,7 +11139,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11084,7 +11168,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11096,7 +11180,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11109,7 +11193,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11137,7 +11221,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11149,7 +11233,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11162,7 +11246,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11187,7 +11271,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11199,7 +11283,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11212,7 +11296,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 type FinishUpgradeResponse struct {
@@ -11226,7 +11310,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11238,7 +11322,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11251,7 +11335,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11278,7 +11362,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11290,7 +11374,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11303,7 +11387,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11322,7 +11406,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11334,7 +11418,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11347,7 +11431,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11372,7 +11456,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11384,7 +11468,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11397,7 +11481,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11584,9 +11668,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0ewithdrawn_seqs\x18\xbe\x05 \x03(\x04R\rwithdrawnSeqs\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
 	"\x16TransitionBatchRequest\x12<\n" +
-	"\vtransitions\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\vtransitions\"\xa5\x01\n" +
+	"\vtransitions\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\vtransitions\x12\x15\n" +
+	"\x05brief\x18\xcc\b \x01(\bR\x05brief\x120\n" +
+	"\adropped\x18\xcd\b \x03(\v2\x15.spex.v1.DroppedStepsR\adropped\"T\n" +
+	"\fDroppedSteps\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03run\x18\x02 \x01(\x04R\x03run\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\"\xa5\x01\n" +
 	"\x10TransitionResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x123\n" +
@@ -12575,7 +12665,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -12595,472 +12685,474 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*LostStep)(nil),                     // 15: spex.v1.LostStep
 	(*StepResponse)(nil),                 // 16: spex.v1.StepResponse
 	(*TransitionBatchRequest)(nil),       // 17: spex.v1.TransitionBatchRequest
-	(*TransitionResult)(nil),             // 18: spex.v1.TransitionResult
-	(*TransitionBatchResponse)(nil),      // 19: spex.v1.TransitionBatchResponse
-	(*CallsRequest)(nil),                 // 20: spex.v1.CallsRequest
-	(*Call)(nil),                         // 21: spex.v1.Call
-	(*CallsResponse)(nil),                // 22: spex.v1.CallsResponse
-	(*Answer)(nil),                       // 23: spex.v1.Answer
-	(*Routes)(nil),                       // 24: spex.v1.Routes
-	(*SlotRange)(nil),                    // 25: spex.v1.SlotRange
-	(*GetInstanceRequest)(nil),           // 26: spex.v1.GetInstanceRequest
-	(*Instance)(nil),                     // 27: spex.v1.Instance
-	(*Expectation)(nil),                  // 28: spex.v1.Expectation
-	(*Step)(nil),                         // 29: spex.v1.Step
-	(*GetInstanceResponse)(nil),          // 30: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 31: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 32: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 33: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 34: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 35: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 36: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 37: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 38: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 39: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 40: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 41: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 42: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 43: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 44: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 45: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 46: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 47: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 48: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 49: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 50: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 51: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 52: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 53: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 54: spex.v1.Activity
-	(*Frequency)(nil),                    // 55: spex.v1.Frequency
-	(*Coverage)(nil),                     // 56: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 57: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 58: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 59: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 60: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 61: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 62: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 63: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 64: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 65: spex.v1.Settling
-	(*Occurrence)(nil),                   // 66: spex.v1.Occurrence
-	(*Periods)(nil),                      // 67: spex.v1.Periods
-	(*Triage)(nil),                       // 68: spex.v1.Triage
-	(*Checked)(nil),                      // 69: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 70: spex.v1.BlindSpot
-	(*Account)(nil),                      // 71: spex.v1.Account
-	(*DeviationSummary)(nil),             // 72: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 73: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 74: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 75: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 76: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 77: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 78: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 79: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 80: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 81: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 82: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 83: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 84: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 85: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 86: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 87: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 88: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 89: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 90: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 91: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 92: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 93: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 94: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 95: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 96: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 97: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 98: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 99: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 100: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 101: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 102: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 103: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 104: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 105: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 106: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 107: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 108: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 109: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 110: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 111: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 112: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 113: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 114: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 115: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 116: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 117: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 118: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 119: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 120: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 121: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 122: spex.v1.NotificationTest
-	nil,                                  // 123: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 124: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 125: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 126: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 127: spex.v1.HeldStep.DataEntry
-	nil,                                  // 128: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 129: spex.v1.Instance.MetaEntry
-	nil,                                  // 130: spex.v1.Step.DataEntry
-	nil,                                  // 131: spex.v1.Checked.OverdueEntry
-	nil,                                  // 132: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 133: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 134: spex.v1.Account.CameAgainEntry
-	(*timestamppb.Timestamp)(nil),        // 135: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 136: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 137: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 138: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 139: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 140: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 141: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 142: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 143: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 144: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 145: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 146: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 147: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 148: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 149: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 150: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 151: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 152: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 153: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 154: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 155: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 156: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 157: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 158: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 159: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 160: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 161: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 162: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 163: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 164: spex.types.v1.Notifications
+	(*DroppedSteps)(nil),                 // 18: spex.v1.DroppedSteps
+	(*TransitionResult)(nil),             // 19: spex.v1.TransitionResult
+	(*TransitionBatchResponse)(nil),      // 20: spex.v1.TransitionBatchResponse
+	(*CallsRequest)(nil),                 // 21: spex.v1.CallsRequest
+	(*Call)(nil),                         // 22: spex.v1.Call
+	(*CallsResponse)(nil),                // 23: spex.v1.CallsResponse
+	(*Answer)(nil),                       // 24: spex.v1.Answer
+	(*Routes)(nil),                       // 25: spex.v1.Routes
+	(*SlotRange)(nil),                    // 26: spex.v1.SlotRange
+	(*GetInstanceRequest)(nil),           // 27: spex.v1.GetInstanceRequest
+	(*Instance)(nil),                     // 28: spex.v1.Instance
+	(*Expectation)(nil),                  // 29: spex.v1.Expectation
+	(*Step)(nil),                         // 30: spex.v1.Step
+	(*GetInstanceResponse)(nil),          // 31: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 32: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 33: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 34: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 35: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 36: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 37: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 38: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 39: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 40: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 41: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 42: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 43: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 44: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 45: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 46: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 47: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 48: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 49: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 50: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 51: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 52: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 53: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 54: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 55: spex.v1.Activity
+	(*Frequency)(nil),                    // 56: spex.v1.Frequency
+	(*Coverage)(nil),                     // 57: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 58: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 59: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 60: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 61: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 62: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 63: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 64: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 65: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 66: spex.v1.Settling
+	(*Occurrence)(nil),                   // 67: spex.v1.Occurrence
+	(*Periods)(nil),                      // 68: spex.v1.Periods
+	(*Triage)(nil),                       // 69: spex.v1.Triage
+	(*Checked)(nil),                      // 70: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 71: spex.v1.BlindSpot
+	(*Account)(nil),                      // 72: spex.v1.Account
+	(*DeviationSummary)(nil),             // 73: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 74: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 75: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 76: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 77: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 78: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 79: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 80: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 81: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 82: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 83: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 84: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 85: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 86: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 87: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 88: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 89: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 90: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 91: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 92: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 93: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 94: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 95: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 96: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 97: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 98: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 99: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 100: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 101: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 102: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 103: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 104: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 105: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 106: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 107: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 108: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 109: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 110: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 111: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 112: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 113: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 114: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 115: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 116: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 117: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 118: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 119: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 120: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 121: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 122: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 123: spex.v1.NotificationTest
+	nil,                                  // 124: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 125: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 126: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 127: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 128: spex.v1.HeldStep.DataEntry
+	nil,                                  // 129: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 130: spex.v1.Instance.MetaEntry
+	nil,                                  // 131: spex.v1.Step.DataEntry
+	nil,                                  // 132: spex.v1.Checked.OverdueEntry
+	nil,                                  // 133: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 134: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 135: spex.v1.Account.CameAgainEntry
+	(*timestamppb.Timestamp)(nil),        // 136: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 137: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 138: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 139: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 140: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 141: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 142: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 143: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 144: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 145: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 146: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 147: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 148: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 149: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 150: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 151: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 152: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 153: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 154: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 155: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 156: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 157: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 158: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 159: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 160: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 161: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 162: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 163: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 164: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 165: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	123, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	135, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	136, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	124, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	135, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	125, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	135, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	137, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	126, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	138, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	139, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	140, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	136, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	141, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	135, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	135, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	135, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	127, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	136, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	135, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	135, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	135, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	142, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	143, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	144, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	145, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	29,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	124, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	136, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	137, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	125, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	136, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	126, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	136, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	138, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	127, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	139, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	140, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	141, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	137, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	142, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	136, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	136, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	136, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	128, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	137, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	136, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	136, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	136, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	143, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	144, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	145, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	146, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	129, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	30,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	146, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	147, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	148, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	149, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	150, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	147, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	148, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	149, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	150, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	151, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 35: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	151, // 36: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 37: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 38: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 39: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 40: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 41: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	36,  // 42: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 43: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 44: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 45: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	151, // 46: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 47: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	37,  // 48: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 49: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 50: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	129, // 51: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	135, // 52: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	135, // 53: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	135, // 54: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	145, // 55: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	135, // 56: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	135, // 57: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	28,  // 58: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	137, // 59: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	135, // 60: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	135, // 61: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	135, // 62: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	135, // 63: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	143, // 64: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	144, // 65: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	145, // 66: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	146, // 67: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	130, // 68: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	147, // 69: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	149, // 70: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	152, // 71: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	136, // 72: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	141, // 73: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	27,  // 74: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 75: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 76: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 77: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 78: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 79: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 80: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 81: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 82: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 83: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 84: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 85: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	151, // 86: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 87: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 88: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 89: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	135, // 90: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	34,  // 91: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	153, // 92: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	154, // 93: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	155, // 94: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	155, // 95: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	155, // 96: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	155, // 97: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 98: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	135, // 99: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 100: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	154, // 101: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	45,  // 102: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	153, // 103: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 104: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 105: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 106: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	155, // 107: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 108: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 109: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 110: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	135, // 111: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	135, // 112: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 113: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 114: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	135, // 115: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	155, // 116: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	155, // 117: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 118: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 119: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 120: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 121: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	155, // 122: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 123: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 124: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	155, // 125: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 126: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 127: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	155, // 128: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 129: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	135, // 130: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	135, // 131: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	67,  // 132: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	65,  // 133: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	135, // 134: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	135, // 135: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	135, // 136: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	135, // 137: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	156, // 138: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	135, // 139: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	135, // 140: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	135, // 141: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	135, // 142: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	131, // 143: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	135, // 144: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	66,  // 145: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	135, // 146: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	68,  // 147: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	66,  // 148: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	135, // 149: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	132, // 150: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	133, // 151: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	134, // 152: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	155, // 153: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	143, // 154: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	135, // 155: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	135, // 156: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	157, // 157: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	74,  // 158: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	145, // 159: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	66,  // 160: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 161: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	135, // 162: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	135, // 163: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	158, // 164: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	135, // 165: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	68,  // 166: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	142, // 167: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	135, // 168: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	135, // 169: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	135, // 170: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	155, // 171: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	135, // 172: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 173: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	76,  // 174: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	76,  // 175: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	155, // 176: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 177: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	155, // 178: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	159, // 179: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	135, // 180: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	135, // 181: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	135, // 182: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	155, // 183: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 184: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	81,  // 185: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	83,  // 186: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	84,  // 187: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	155, // 188: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	135, // 189: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	135, // 190: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 191: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	155, // 192: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 193: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	88,  // 194: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	86,  // 195: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	87,  // 196: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	73,  // 197: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 198: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	93,  // 199: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	91,  // 200: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	73,  // 201: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	72,  // 202: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	69,  // 203: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	70,  // 204: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	67,  // 205: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	70,  // 206: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	71,  // 207: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	160, // 208: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	161, // 209: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	92,  // 210: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	135, // 211: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	147, // 212: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	135, // 213: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	156, // 214: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	162, // 215: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	163, // 216: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 217: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	164, // 218: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	96,  // 219: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	95,  // 220: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	97,  // 221: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	97,  // 222: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	135, // 223: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	99,  // 224: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	100, // 225: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	135, // 226: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	156, // 227: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	103, // 228: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	103, // 229: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	156, // 230: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	103, // 231: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 232: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	156, // 233: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	108, // 234: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	108, // 235: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	108, // 236: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	109, // 237: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	100, // 238: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 239: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	156, // 240: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	122, // 241: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 242: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 243: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 244: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 245: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 246: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 247: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 248: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 249: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 250: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 251: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 252: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 253: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 254: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 255: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 256: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 257: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 258: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 259: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 260: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 261: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 262: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	75,  // 263: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	78,  // 264: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	80,  // 265: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	85,  // 266: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	94,  // 267: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	101, // 268: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	104, // 269: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	106, // 270: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	110, // 271: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	112, // 272: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	114, // 273: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	116, // 274: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	118, // 275: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	120, // 276: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 277: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 278: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 279: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 280: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 281: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 282: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 283: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 284: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 285: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 286: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 287: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 288: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 289: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 290: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 291: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 292: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 293: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 294: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 295: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 296: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	90,  // 297: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	77,  // 298: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	79,  // 299: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	82,  // 300: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	89,  // 301: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	98,  // 302: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	102, // 303: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	105, // 304: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	107, // 305: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	111, // 306: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	113, // 307: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	115, // 308: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	117, // 309: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	119, // 310: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	121, // 311: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	277, // [277:312] is the sub-list for method output_type
-	242, // [242:277] is the sub-list for method input_type
-	242, // [242:242] is the sub-list for extension type_name
-	242, // [242:242] is the sub-list for extension extendee
-	0,   // [0:242] is the sub-list for field type_name
+	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
+	16,  // 36: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	152, // 37: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 38: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	22,  // 39: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 40: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 41: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 42: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	37,  // 43: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	24,  // 44: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	25,  // 45: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 46: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	152, // 47: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	20,  // 48: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	38,  // 49: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	26,  // 50: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 51: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	130, // 52: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	136, // 53: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	136, // 54: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	136, // 55: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	146, // 56: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	136, // 57: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	136, // 58: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	29,  // 59: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	138, // 60: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	136, // 61: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	136, // 62: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	136, // 63: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	136, // 64: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	144, // 65: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	145, // 66: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	146, // 67: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	147, // 68: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	131, // 69: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	148, // 70: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	150, // 71: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	153, // 72: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	137, // 73: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	142, // 74: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	28,  // 75: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 76: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 77: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 78: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 79: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	28,  // 80: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	30,  // 81: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 82: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 83: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 84: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 85: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 86: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	152, // 87: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	28,  // 88: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	35,  // 89: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 90: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	136, // 91: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	35,  // 92: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	154, // 93: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	155, // 94: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	156, // 95: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	156, // 96: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	156, // 97: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	156, // 98: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 99: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	136, // 100: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	51,  // 101: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	155, // 102: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	46,  // 103: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	154, // 104: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	51,  // 105: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	35,  // 106: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	51,  // 107: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	156, // 108: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	55,  // 109: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	57,  // 110: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	35,  // 111: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	136, // 112: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	136, // 113: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	56,  // 114: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	56,  // 115: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	136, // 116: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	156, // 117: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	156, // 118: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 119: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	59,  // 120: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 121: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	51,  // 122: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	156, // 123: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	59,  // 124: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	51,  // 125: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	156, // 126: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	51,  // 127: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 128: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	156, // 129: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 130: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	136, // 131: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	136, // 132: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	68,  // 133: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	66,  // 134: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	136, // 135: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	136, // 136: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	136, // 137: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	136, // 138: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	157, // 139: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	136, // 140: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	136, // 141: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	136, // 142: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	136, // 143: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	132, // 144: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	136, // 145: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	67,  // 146: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	136, // 147: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	69,  // 148: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	67,  // 149: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	136, // 150: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	133, // 151: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	134, // 152: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	135, // 153: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	156, // 154: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	144, // 155: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	136, // 156: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	136, // 157: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	158, // 158: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	75,  // 159: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	146, // 160: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	67,  // 161: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	55,  // 162: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	136, // 163: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	136, // 164: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	159, // 165: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	136, // 166: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	69,  // 167: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	143, // 168: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	136, // 169: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	136, // 170: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	136, // 171: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	156, // 172: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	136, // 173: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	51,  // 174: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	77,  // 175: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	77,  // 176: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	156, // 177: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	51,  // 178: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	156, // 179: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	160, // 180: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	136, // 181: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	136, // 182: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	136, // 183: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	156, // 184: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	51,  // 185: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	82,  // 186: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	84,  // 187: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	85,  // 188: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	156, // 189: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	136, // 190: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	136, // 191: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 192: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	156, // 193: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 194: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	89,  // 195: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	87,  // 196: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	88,  // 197: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	74,  // 198: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	35,  // 199: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	94,  // 200: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	92,  // 201: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	74,  // 202: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	73,  // 203: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	70,  // 204: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	71,  // 205: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	68,  // 206: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	71,  // 207: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	72,  // 208: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	161, // 209: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	162, // 210: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	93,  // 211: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	136, // 212: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	148, // 213: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	136, // 214: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	157, // 215: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	163, // 216: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	164, // 217: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 218: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	165, // 219: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	97,  // 220: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	96,  // 221: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	98,  // 222: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	98,  // 223: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	136, // 224: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	100, // 225: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	101, // 226: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	136, // 227: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	157, // 228: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	104, // 229: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	104, // 230: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	157, // 231: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	104, // 232: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 233: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	157, // 234: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	109, // 235: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	109, // 236: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	109, // 237: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	110, // 238: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	101, // 239: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 240: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	157, // 241: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	123, // 242: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 243: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 244: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 245: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 246: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	27,  // 247: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	32,  // 248: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	34,  // 249: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	37,  // 250: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 251: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	39,  // 252: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	21,  // 253: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	41,  // 254: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	43,  // 255: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	45,  // 256: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	48,  // 257: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	50,  // 258: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	53,  // 259: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	58,  // 260: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	61,  // 261: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	63,  // 262: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	65,  // 263: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	76,  // 264: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	79,  // 265: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	81,  // 266: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	86,  // 267: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	95,  // 268: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	102, // 269: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	105, // 270: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	107, // 271: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	111, // 272: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	113, // 273: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	115, // 274: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	117, // 275: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	119, // 276: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	121, // 277: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 278: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 279: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	20,  // 280: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	19,  // 281: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	31,  // 282: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	33,  // 283: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	36,  // 284: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	38,  // 285: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 286: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	40,  // 287: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	23,  // 288: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	42,  // 289: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	44,  // 290: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	47,  // 291: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	49,  // 292: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	52,  // 293: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	54,  // 294: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	60,  // 295: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	62,  // 296: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	64,  // 297: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	91,  // 298: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	78,  // 299: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	80,  // 300: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	83,  // 301: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	90,  // 302: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	99,  // 303: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	103, // 304: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	106, // 305: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	108, // 306: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	112, // 307: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	114, // 308: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	116, // 309: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	118, // 310: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	120, // 311: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	122, // 312: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	278, // [278:313] is the sub-list for method output_type
+	243, // [243:278] is the sub-list for method input_type
+	243, // [243:243] is the sub-list for extension type_name
+	243, // [243:243] is the sub-list for extension extendee
+	0,   // [0:243] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13068,34 +13160,34 @@ func file_spex_v1_spex_proto_init() {
 	if File_spex_v1_spex_proto != nil {
 		return
 	}
-	file_spex_v1_spex_proto_msgTypes[8].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[9].OneofWrappers = []any{
 		(*TransitionResult_Response)(nil),
 		(*TransitionResult_Error)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[11].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[12].OneofWrappers = []any{
 		(*Call_Transition)(nil),
 		(*Call_Init)(nil),
 		(*Call_Batch)(nil),
 		(*Call_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[13].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[14].OneofWrappers = []any{
 		(*Answer_Step)(nil),
 		(*Answer_Error)(nil),
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[67].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[87].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[96].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[104].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[41].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[68].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[88].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[97].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[105].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   125,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   4,
 		},
