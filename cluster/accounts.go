@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // countsPerCommand keeps a command of counts within a log entry.
@@ -16,6 +17,11 @@ const countsPerCommand = 24
 
 // CountRefusal counts a request that the API server has refused by itself. ctx is that of the call.
 func (n *Node) CountRefusal(ctx context.Context, r accounts.Refusal) { n.refusals.Add(ctx, r) }
+
+// CountDropped stores how many steps a client has given up. ctx is that of the call. It is idempotent.
+func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error {
+	return n.refusals.StoreDropped(ctx, dropped)
+}
 
 // storeCounts adds counts to the ledger. It is idempotent.
 func (n *Node) storeCounts(ctx context.Context, counts []*statev1.CountedRecords) error {

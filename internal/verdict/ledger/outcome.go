@@ -34,6 +34,8 @@ const (
 	NoEarlierState
 	// Gap counts how often a source has lost an unknown number of records, so no account has it.
 	Gap
+	// Dropped is for a step that a client has given up without sending it.
+	Dropped
 )
 
 // A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
@@ -64,7 +66,7 @@ var outcomeNames = map[Outcome]string{
 	OrderUnknown: "order_unknown", TooLate: "too_late", DataDiffers: "data_differs", Held: "held", LostStep: "lost", NoEarlierState: "no_earlier_state", Gap: "gap",
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
-	Unmatched: "unmatched",
+	Unmatched: "unmatched", Dropped: "dropped",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

@@ -41,6 +41,7 @@ const (
 	Unaccounted    = "unaccounted"
 	TooLate        = "too_late"
 	DataDiffers    = "data_differs"
+	Dropped        = "dropped"
 	OrderUnknown   = "order_unknown"
 	Unsettled      = "unsettled"
 )

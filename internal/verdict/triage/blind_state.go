@@ -66,6 +66,7 @@ var lives = map[string]life{
 	Refused:        {groupReporter, ofEvents, "The response to each step had the details. This line ends when the same steps are sent again and accepted."},
 	NeverBegun:     {groupReporter, ofEvents, "Report the beginning of each instance first, or give each step a state. A child row needs the row of its parent."},
 	TooLate:        {groupReporter, ofEvents, ""},
+	Dropped:        {groupReporter, ofEvents, "The logs of your services say why."},
 	DataDiffers:    {groupReporter, ofEvents, ""},
 	RuleUnchecked:  {groupReporter, ofEvents, endsWithInstances + ", or when the rule changes."},
 	ImpossibleTime: {groupReporter, ofEvents, "Check the clocks and time zones of your reporters. " + endsWithInstances + "."},

@@ -75,6 +75,7 @@ var droppedTexts = map[string]string{
 	OutOfOrder:    "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'.",
 	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time.",
 	DataDiffers:   "A service and a source have told of %s with different data. Spex has checked the values of only one of them: let both send the same.",
+	Dropped:       "Clients have dropped %s, for example because a queue was full. Their instances may seem to deviate.",
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",

@@ -156,6 +156,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " unaccounted for"
 		case TooLate:
 			clause = wording.Count(count, "step") + " came too late"
+		case Dropped:
+			clause = wording.Count(count, "step") + " dropped by clients"
 		case DataDiffers:
 			clause = wording.Count(count, "step") + " told with different data"
 		case RuleNeverRan:

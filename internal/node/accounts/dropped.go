@@ -1,0 +1,26 @@
+package accounts
+
+import (
+	"context"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// StoreDropped stores how many steps a client has given up. Like a refused step of an unknown instance, they count for each
+// specification that the caller of ctx may write. It is idempotent.
+func (r *Refusals) StoreDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error {
+	if r.catalog.Cluster().FeatureLevel < feature.Accounts {
+		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "dropped steps are counted from feature level %d on: finish the upgrade of the servers", feature.Accounts)
+	}
+	counts := Refusal{Namespace: dropped.GetNamespace()}.Counts(ctx, r.catalog)
+	for _, c := range counts {
+		c.Outcome = int32(ledger.Dropped)
+		c.Run = &statev1.RunCount{Run: dropped.GetRun(), Count: dropped.GetCount()}
+	}
+	return r.store(ctx, counts)
+}
