@@ -121,7 +121,6 @@ func TestRefusalsOfThisPackage(t *testing.T) {
 		{name: "bad parameter", method: "GET", path: "/v1/namespaces/default/instances?page_size=many", status: 400, says: "many"},
 		{name: "unknown field", method: "POST", path: "/v1/namespaces/default/instances", body: `{"idd": "x"}`, status: 400, says: `"idd"`},
 		{name: "the name in answers", method: "POST", path: "/v1/namespaces/default/instances/x/transitions", body: `{"action": "pay", "state": "paid"}`, status: 400, says: `unknown field "state": did you mean "to_state"?`},
-		{name: "the name in answers, in a batch", method: "POST", path: "/v1/transitions:batch", body: `{"transitions": [{"id": "x", "action": "pay", "state": "paid"}]}`, status: 400, says: `did you mean "to_state"?`},
 		{name: "the name in answers, of a beginning", method: "POST", path: "/v1/namespaces/default/instances", body: `{"id": "x", "state": "paid"}`, status: 400, says: `did you mean "initial_state"?`},
 		{name: "no JSON", method: "POST", path: "/v1/namespaces/default/instances", body: `{"id": `, status: 400, says: "not a valid spex.v1.InitInstanceRequest"},
 		{name: "two documents", method: "POST", path: "/v1/namespaces/default/instances", body: `{"id": "x"}{"id": "y"}`, status: 400, says: "JSON"},
@@ -144,7 +143,6 @@ func TestRefusalsOfThisPackage(t *testing.T) {
 		{name: "no such value", method: "GET", path: "/v1/namespaces/default/reports:watch?kinds=REPORT_KIND_DEVIATION&kinds=FOO", status: 400, says: `"kinds": "FOO" is not a valid value: give one of REPORT_KIND_DEVIATION, `},
 		{name: "bad number", method: "POST", path: "/v1/namespaces/default/instances/x/transitions", body: `{"expected_seq": "soon"}`, status: 400, says: `field expected_seq: "soon"`},
 		{name: "a time with a blank", method: "POST", path: "/v1/namespaces/default/instances/x/transitions", body: `{"event_time": "2026-03-14 09:05:00Z"}`, status: 400, says: `such as "2026-03-14T09:05:00Z"`},
-		{name: "a time without a zone, in a batch", method: "POST", path: "/v1/transitions:batch", body: `{"transitions": [{"id": "x", "event_time": "2026-03-14T09:05:00"}]}`, status: 400, says: "with a T and a zone"},
 		{name: "a time with a short zone", method: "POST", path: "/v1/namespaces/default/instances", body: `{"id": "x", "event_time": "2026-03-14T09:05:00+0100"}`, status: 400, says: "+01:00"},
 		{name: "a time as a number", method: "POST", path: "/v1/namespaces/default/instances/x/transitions", body: `{"event_time": 1773479100}`, status: 400, says: "as a string in RFC 3339"},
 		{name: "a time in a query", method: "GET", path: "/v1/changes?since=2026-03-14T09:05:00+01:00", status: 400, says: "+ is %2B"},
@@ -300,7 +298,12 @@ func TestNumbersAndBooleansKeepTheirText(t *testing.T) {
 			t.Errorf("%s: %v, %s", path, got, a.body)
 		}
 		for bad, text := range map[string]string{`{"a": 1, "b": [2]}`: "a number, a boolean or null", `{"a": 1, "a": 2}`: "duplicate", `{"a": 1,}`: "invalid character", `{"a": 1}, "request_id": 5`: "request"} {
-			if a := h.do("POST", path, strings.Replace(body, "FIELDS", bad, 1)); a.status != http.StatusBadRequest || !strings.Contains(string(a.body), text) {
+			status := http.StatusBadRequest
+			if path == "/v1/transitions:batch" && text != "invalid character" { // the step fails alone
+				status = http.StatusOK
+			}
+			a := h.do("POST", path, strings.Replace(body, "FIELDS", bad, 1))
+			if a.status != status || !strings.Contains(string(a.body), "INVALID_ARGUMENT") || !strings.Contains(string(a.body), text) {
 				t.Errorf("%s with %s: %d %s", path, bad, a.status, a.body)
 			}
 		}

@@ -183,6 +183,7 @@ func (a *API) register() error {
 		handler      callHandler
 		call         string
 	}{
+		{http.MethodPost, batchPath, a.transitionBatch, spexv1.InstanceService_TransitionBatch_FullMethodName},
 		{http.MethodPost, streamPath, a.transitionStream, spexv1.InstanceService_TransitionStream_FullMethodName},
 		{http.MethodPost, specsPath, a.applySpecification, spexv1.SpecificationService_ApplySpecification_FullMethodName},
 		{http.MethodGet, specPath, a.getSpecification, spexv1.SpecificationService_GetSpecification_FullMethodName},
@@ -195,6 +196,7 @@ func (a *API) register() error {
 }
 
 const (
+	batchPath  = "/v1/transitions:batch"
 	streamPath = "/v1/transitions:stream"
 	specsPath  = "/v1/namespaces/{namespace}/specifications"
 	specPath   = "/v1/namespaces/{namespace}/specifications/{name}"

@@ -3,15 +3,19 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"regexp"
 
 	"google.golang.org/protobuf/proto"
 )
 
+// mayHaveScalars matches the JSON that quoteScalars may change.
+var mayHaveScalars = regexp.MustCompile(`"(data"|meta"|id"\s*:\s*[-0-9])`)
+
 // unmarshal reads a request. Unlike protojson, it takes numbers and booleans in data and meta as their text, so that an
-// amount never passes through a float, and null as no value. Only a body that protojson refuses is read again.
+// amount never passes through a float, and null as no value. It takes a numeric id as its text too. Only a body that protojson refuses is read again.
 func unmarshal(body []byte, m proto.Message) error {
 	err := jsonIn.Unmarshal(body, m)
-	if err == nil || !bytes.Contains(body, []byte(`"data"`)) && !bytes.Contains(body, []byte(`"meta"`)) {
+	if err == nil || !mayHaveScalars.Match(body) {
 		return err
 	}
 	if !json.Valid(body) {
@@ -20,12 +24,16 @@ func unmarshal(body []byte, m proto.Message) error {
 	return jsonIn.Unmarshal(quoteScalars(body), m)
 }
 
-// quoteScalars rewrites the objects data and meta of valid JSON, and copies the rest.
+// quoteScalars rewrites the numeric ids and the objects data and meta of valid JSON, and copies the rest.
 func quoteScalars(in []byte) []byte {
 	out := make([]byte, 0, len(in)+len(in)/8)
 	for before, last := []byte(nil), []byte(nil); len(in) > 0; {
 		var blanks, token []byte
 		blanks, token, in = cutToken(in)
+		isID := string(before) == `"id"` && string(last) == ":"
+		if isID && bytes.ContainsAny(token[:1], "-0123456789") {
+			token = []byte(`"` + string(token) + `"`)
+		}
 		out = append(append(out, blanks...), token...)
 		if string(token) == "{" && string(last) == ":" && (string(before) == `"data"` || string(before) == `"meta"`) {
 			out, in = quoteMembers(out, in)

@@ -11,7 +11,7 @@ import (
 
 // The result is JSON, and a request that needs no rewriting keeps its meaning.
 func FuzzQuoteScalars(f *testing.F) {
-	for _, seed := range []string{`{"data":{}}`, `{"data":{"a":null, "b":[1],"c":2}} `, `{"id":"\"data\":{\\","data" : {"a":"1" , "meta":"{"}}`, `7`, `["data",{"meta":{"a":null}}]`} {
+	for _, seed := range []string{`{"data":{}}`, `{"data":{"a":null, "b":[1],"c":2}} `, `{"id":"\"data\":{\\","data" : {"a":"1" , "meta":"{"}}`, `7`, `{"id": -17, "action": "id"}`, `["data",{"meta":{"a":null}}]`} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {

@@ -45,7 +45,7 @@ func (a *API) countUnreadable(r *http.Request, path map[string]string, data []by
 // reportsSteps reports whether a request has steps or a beginning.
 func reportsSteps(req any) bool {
 	switch req.(type) {
-	case *spexv1.InitInstanceRequest, *spexv1.TransitionRequest, *spexv1.TransitionBatchRequest:
+	case *spexv1.InitInstanceRequest, *spexv1.TransitionRequest:
 		return true
 	}
 	return false

@@ -43,9 +43,18 @@ func (s *apiServer) TransitionBatch(ctx context.Context, req *spexv1.TransitionB
 	if len(steps) > spec.MaxBatch {
 		return nil, s.refuseWhole(ctx, req, tooManySteps(len(steps)))
 	}
+	if err := s.countDropped(ctx, req.GetDropped()); err != nil {
+		return nil, err
+	}
 	taken := batch.Of(steps...)
 	s.takeSteps(ctx, spexv1.InstanceService_TransitionBatch_FullMethodName, taken, nil)
-	return &spexv1.TransitionBatchResponse{Results: batch.Results(taken)}, nil
+	results := batch.Results(taken)
+	for _, result := range results {
+		if req.GetBrief() && result.GetResponse().GetConformance() == "ok" {
+			result.Outcome = nil
+		}
+	}
+	return &spexv1.TransitionBatchResponse{Results: results}, nil
 }
 
 func tooManySteps(steps int) error {
