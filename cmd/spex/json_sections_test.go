@@ -70,6 +70,8 @@ var jsonCommands = []jsonSection{
 	{"backup list", "[]backup.ResultJSON", "The oldest comes first."},
 	{"restore", "backup.RestoreJSON", "After `--cancel` the fields of the backup are empty."},
 	{"server", "serve.readyJSON", "It is one line, written when the node is ready."},
+	{"dev", "serve.devJSON", "It is one line, written when the cluster is ready."},
+	{"dev -- COMMAND", "suite.resultJSON", "The output of the command goes to stderr."},
 	{"cluster status", "cluster.StatusJSON", ""},
 	{"cluster plan", "cluster.PlanJSON", "With `--wait` it is the plan once nothing is left to move."},
 	{"cluster drain, cluster activate, cluster decommission, cluster remove", "cluster.NodeChangeJSON", ""},
@@ -90,7 +92,7 @@ var jsonCommands = []jsonSection{
 }
 
 // withoutJSON are the commands that have no result in JSON.
-var withoutJSON = []string{"dev", "drill agent", "lts convert", "lts minimize", "lts dot", "lts draw", "model draw", "spec schema"}
+var withoutJSON = []string{"drill agent", "lts convert", "lts minimize", "lts dot", "lts draw", "model draw", "spec schema"}
 
 // jsonObjects are the structs that several documents have. Others are shown within their document.
 var jsonObjects = []jsonSection{

@@ -35,6 +35,19 @@ func AnswerNo(format string, args ...any) error {
 	return &noError{message: Sprintf(format, args...)}
 }
 
+// childError ends a command with the exit status of a program that it has run.
+type childError struct {
+	program string
+	status  int
+}
+
+func (e *childError) Error() string {
+	return fmt.Sprintf("%s has failed with status %d", e.program, e.status)
+}
+
+// ChildFailed ends a command with the exit status of a program that it has run.
+func ChildFailed(program string, status int) error { return &childError{program, status} }
+
 // UsageError is a mistake in the command line.
 type UsageError struct{ message string }
 
@@ -50,9 +63,13 @@ func Usagef(format string, args ...any) error {
 func (a *App) report(err error) int {
 	var no *noError
 	var usage *UsageError
+	var child *childError
 	switch {
 	case err == nil:
 		return ExitOK
+	case errors.As(err, &child):
+		a.Notef("spex: %v", child)
+		return child.status
 	case errors.As(err, &no):
 		a.Notef("spex: %s", no.message)
 		return ExitNo

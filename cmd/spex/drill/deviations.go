@@ -45,6 +45,9 @@ type drillWatch struct {
 	only string
 	// open has a line for each specification whose deadlines were open when the last window ended.
 	open []string
+	// expire is --expire-deadlines, and expired is why that option fails the drill.
+	expire  bool
+	expired error
 
 	// young has the findings that a late step may withdraw.
 	young youngFindings
@@ -74,6 +77,7 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	options := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: f.patience, AttemptTimeout: cli.MinAttempt}
 	a.Identify(&options)
 	d.only = f.only
+	d.expire = f.expireDeadlines
 	var err error
 	if d.before, err = readStanding(ctx, options, d.only); err != nil {
 		d.before, d.missing = nil, err.Error()
@@ -243,6 +247,7 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 	if why := after.deadSource(); why != "" && g.deviation == nil {
 		g.deviation = cli.AnswerNo("%s", why)
 	}
+	g.deviation = cmp.Or(g.deviation, d.expired)
 	if failing > 0 {
 		g.deviation = cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
 	}

@@ -39,6 +39,8 @@ type drillFlags struct {
 	only string
 	// failOnDeviation makes the answer "no" if an instance of the user deviated during a fault.
 	failOnDeviation bool
+	// expireDeadlines makes the answer "no" if an instance from before the end of the last fault has an open deadline.
+	expireDeadlines bool
 	// failOnUnchecked makes it "no" if a specification of the user has a blind spot.
 	failOnUnchecked bool
 	// breaks returns the name of a flag that the user has given although it has an effect only with faults,
@@ -140,6 +142,7 @@ undone.`,
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
 	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault, unless that is known or on_error accepts it, or if none took a step")
+	fl.BoolVar(&f.expireDeadlines, "expire-deadlines", false, "count the deadlines and timeouts that are open at the end as missed, if their instances began before the last fault ended")
 	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also when anything of your specifications was not checked, or if none of your instances took a step")
 	f.breaks = func() (flag string) {
 		for _, name := range []string{"faults", "count", "hold", "settle"} {
@@ -169,6 +172,8 @@ func (f *drillFlags) check() error {
 		return cli.Usagef("--fail-on-deviation is about your instances, and the cluster of --dev has none: use --agent or --ask")
 	case f.dev != 0 && f.failOnUnchecked:
 		return cli.Usagef("--fail-on-unchecked is about your instances, and the cluster of --dev has none: use --agent or --ask")
+	case f.expireDeadlines && !f.noLoad && !f.failOnDeviation:
+		return cli.Usagef("--expire-deadlines has no effect here: give --no-load or --fail-on-deviation too")
 	case f.shards < 1 || f.shards > 64:
 		return cli.Usagef("--shards %d: use 1 to 64", f.shards)
 	case f.splitTo < 0 || f.splitTo > ring.MaxShards:

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/text/termtext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -47,12 +49,15 @@ func checkServices(ctx context.Context, breaker drill.Breaker, found *drill.Devi
 
 // findOpen notes the deadlines and timeouts that are open now, when the last window has ended. A fault may have doomed them.
 func (d *drillWatch) findOpen(ctx context.Context, faults []drill.Fault) {
-	if d.before == nil || len(faults) == 0 {
+	if d.before == nil || len(faults) == 0 && !d.expire {
 		return
 	}
 	now := d.now()
 	elapsed, _ := d.since(now)
-	undone := now.Add(faults[len(faults)-1].End - elapsed)
+	undone := now
+	if len(faults) > 0 {
+		undone = now.Add(faults[len(faults)-1].End - elapsed)
+	}
 	list, err := readStanding(ctx, d.options, d.only)
 	if err != nil || list == nil {
 		list = d.before // gates reports the error if it lasts
@@ -66,16 +71,35 @@ func (d *drillWatch) findOpen(ctx context.Context, faults []drill.Fault) {
 					return err
 				}
 			}
+			if d.expire {
+				open = d.expireOld(key, open)
+			}
 			text = open.text(now)
 			return err
 		})
 		if err != nil {
 			text = fmt.Sprintf("its open deadlines and timeouts could not be counted: %v", err)
 		}
+		if err != nil && d.expire {
+			d.expired = cmp.Or(d.expired, fmt.Errorf("count the open deadlines of %s: %w", key.name, err))
+		}
 		if text != "" {
 			d.open = append(d.open, fmt.Sprintf("NOT JUDGED: %s/%s: %s", key.namespace, key.name, text))
 		}
 	}
+}
+
+// expireOld counts the old deadlines of a specification as missed, and returns the others.
+func (d *drillWatch) expireOld(key specName, open openDeadlines) openDeadlines {
+	switch {
+	case open.old > 0:
+		missed := fmt.Sprintf("%s/%s: %s still open, for example of %q", key.namespace, key.name, cli.Plural(open.old, "deadline"), open.example)
+		d.open = append(d.open, "COUNTED AS MISSED: "+missed)
+		d.expired = cli.AnswerNo("%s", missed)
+	case open.searched == maxSearched:
+		d.expired = cmp.Or(d.expired, fmt.Errorf("--expire-deadlines searches only %d instances of %s: run the drill in a new namespace", maxSearched, key.name))
+	}
+	return openDeadlines{searched: open.searched, all: open.all - open.old}
 }
 
 func hasDeadlines(s *typesv1.Specification) bool {
@@ -89,6 +113,8 @@ type openDeadlines struct {
 	// old counts those of instances that began before the last fault was undone, and last is when the last of these ends.
 	old  int
 	last time.Time
+	// example is an instance with an old deadline.
+	example string
 }
 
 func countOpen(instances iter.Seq2[*spexv1.Instance, error], undone time.Time) (o openDeadlines, err error) {
@@ -97,19 +123,15 @@ func countOpen(instances iter.Seq2[*spexv1.Instance, error], undone time.Time) (
 			return o, err
 		}
 		o.searched++
-		add := func(end time.Time) {
-			if o.all++; in.GetCreatedAt().AsTime().Before(undone) {
-				if o.old++; end.After(o.last) {
-					o.last = end
-				}
+		for _, deadline := range view.OpenDeadlines(in) {
+			o.all++
+			if !in.GetCreatedAt().AsTime().Before(undone) {
+				continue
 			}
-		}
-		if in.GetDeadline() != nil && !in.GetTimedOut() {
-			add(in.GetDeadline().AsTime())
-		}
-		for _, e := range in.GetExpected() {
-			if !e.GetOverdue() {
-				add(e.GetDeadline().AsTime())
+			o.old++
+			o.example = in.GetId()
+			if deadline.End.After(o.last) {
+				o.last = deadline.End
 			}
 		}
 	}

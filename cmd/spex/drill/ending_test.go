@@ -77,3 +77,15 @@ func TestBeginningsAreNoCheckedSteps(t *testing.T) {
 		}
 	}
 }
+
+// Under traffic, the newest instances always have open deadlines.
+func TestOnlyOldDeadlinesExpire(t *testing.T) {
+	for open, fails := range map[openDeadlines]bool{{searched: 9, all: 3}: false, {searched: 9, all: 4, old: 1}: true, {searched: maxSearched, all: 3}: true} {
+		d := &drillWatch{expire: true}
+		left := d.expireOld(specName{"default", "sale"}, open)
+		g := d.decide(&drill.Deviations{}, nil)
+		if left.all != 3 || (g.deviation != nil) != fails {
+			t.Errorf("%+v leaves %+v, and the gate says %v", open, left, g.deviation)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/cluster/memwatch"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/cmd/spex/internal/suite"
 	"github.com/spexio/spex/cmd/spex/notify"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/server"
@@ -42,6 +43,8 @@ type devOptions struct {
 	demoFor   time.Duration
 	notify    webhook.Config
 	log       inputs.LogOptions
+	specs     []string
+	suite     suite.Options
 	// version is that of the program.
 	version string
 }
@@ -50,18 +53,27 @@ type devOptions struct {
 func NewDevCommand(a *cli.App, version string) *cobra.Command {
 	o := &devOptions{version: version}
 	cmd := &cobra.Command{
-		Use:   "dev",
-		Short: "Run a whole cluster in this process, to try Spex out",
+		Use:   "dev [flags] [-- COMMAND...]",
+		Short: "Run a whole cluster in this process, to try Spex out or to check tests",
 		Long: `Run a whole cluster in this process, on loopback, until it is interrupted.
 
 Nothing is simplified: the nodes gossip, elect leaders, replicate, and store on
 disk. Without --data-dir the data is in a temporary directory that is removed
 at the end. --demo also runs a shop with bugs. Within its first minute it shows
 forbidden steps, a broken rule, a missed deadline, and a bug that comes back
-after it was marked as fixed.`,
-		Example: "  spex dev --demo",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+after it was marked as fixed.
+
+With a COMMAND, such as your tests, start one node on free ports, run the command
+with SPEX_ADDR and SPEX_URL, and print the deviations. The exit status is that of
+the command if it failed. Otherwise it is 1 for a deviation, for a step that is
+still held, or if nothing was checked.`,
+		Example: `  spex dev --demo
+  spex dev --spec order.yaml --junit spex.xml -- npm test`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.takeArguments(cmd, args); err != nil {
+				return err
+			}
 			a.WarnOfClientTLS(cmd, "--tls, which makes new certificates")
 			o.httpGiven = cmd.Flags().Changed("http-listen")
 			if err := notify.Check(&o.notify); err != nil {
@@ -79,6 +91,8 @@ after it was marked as fixed.`,
 	f.BoolVar(&o.secure, "tls", false, "protect all connections with new certificates, and print how clients use them")
 	f.BoolVar(&o.demo, "demo", false, "run an order workflow with occasional deviations")
 	cli.DurationVar(f, &o.demoFor, "demo-for", 0, "stop after this `time`; 0: run until interrupted")
+	f.StringArrayVar(&o.specs, "spec", nil, "apply the specifications in these `files` at the start")
+	o.suite.Flags(cmd)
 	notify.Flags(f, &o.notify)
 	o.log.Flags(cmd)
 	// Several nodes share this terminal with the demo. While they form a cluster, they log many
@@ -100,6 +114,11 @@ func runDev(ctx context.Context, a *cli.App, o *devOptions) (err error) {
 		return err
 	}
 	a.EndsSlowly("stopping the nodes", nil)
+	specs, err := inputs.ParseSpecs(a, o.specs)
+	if err != nil {
+		return err
+	}
+	attached := *a // a command and its result keep the streams that drop nothing
 	logger, err := o.log.Detach(a)
 	if err != nil {
 		return err
@@ -131,20 +150,59 @@ func runDev(ctx context.Context, a *cli.App, o *devOptions) (err error) {
 	}
 	for _, s := range nodes {
 		if err := s.Ready(ctx); err != nil {
-			if ctx.Err() != nil {
+			if ctx.Err() != nil && len(o.suite.Command) == 0 {
 				return nil
 			}
 			return err
 		}
 	}
-	printAddresses(a, nodes, o, dir)
-	o.printExports(a, nodes)
+	node := suite.Node{Addr: nodes[0].Addr(), URL: o.url(nodes[0]), TLS: o.clientFiles(), QueueDir: filepath.Join(dir, "queue")}
+	if err := node.Apply(ctx, a, specs); err != nil {
+		return err
+	}
+	if len(o.suite.Command) > 0 {
+		return o.suite.Run(ctx, &attached, node)
+	}
+	if err := o.announce(a, nodes, dir); err != nil {
+		return err
+	}
 	if o.demo {
 		if err := runDemo(ctx, a, nodes, o.clientFiles()); err != nil && ctx.Err() == nil {
 			return err
 		}
 	}
 	<-ctx.Done()
+	return nil
+}
+
+// takeArguments takes further files of --spec, and the command after "--". A command changes the defaults to one node on free ports.
+func (o *devOptions) takeArguments(cmd *cobra.Command, args []string) error {
+	dash := cmd.ArgsLenAtDash()
+	if dash >= 0 {
+		o.suite.Command = args[dash:]
+		args = args[:dash]
+	}
+	if len(args) > 0 && len(o.specs) == 0 {
+		return cli.Usagef("unexpected argument %q: put --spec before files, and -- before a command", args[0])
+	}
+	o.specs = append(o.specs, args...)
+	switch {
+	case dash < 0:
+		return o.suite.CheckUnused()
+	case len(o.suite.Command) == 0:
+		return cli.Usagef("give a command after --")
+	case o.demo || o.demoFor > 0 || o.dataDir != "":
+		return cli.Usagef("a command is checked on an empty cluster: leave out --demo, --demo-for and --data-dir")
+	}
+	if !cmd.Flags().Changed("nodes") {
+		o.nodes = 1
+	}
+	if !cmd.Flags().Changed("shards") {
+		o.shards = 1
+	}
+	if !cmd.Flags().Changed("listen") {
+		o.listen = "127.0.0.1:0"
+	}
 	return nil
 }
 
@@ -239,12 +297,42 @@ func closeAll(nodes []*server.Server) error {
 	return errors.Join(errs...)
 }
 
+// devJSON has the addresses of `spex dev`.
+type devJSON struct {
+	Addr    string   `json:"addr"`     // of the first node, for SPEX_ADDR
+	URL     string   `json:"url"`      // of the first node, for SPEX_URL; empty without HTTP
+	Addrs   []string `json:"addrs"`    // of all nodes
+	URLs    []string `json:"urls"`     // of all nodes
+	CA      string   `json:"ca"`       // with --tls: the file for SPEX_CA
+	DataDir string   `json:"data_dir"` // where the data is
+}
+
+// url returns where a node serves HTTP, or "".
+func (o *devOptions) url(s *server.Server) string {
+	if s.HTTPAddr() == "" {
+		return ""
+	}
+	return o.scheme() + "://" + s.HTTPAddr()
+}
+
+// announce says that the cluster is ready, and how to reach it.
+func (o *devOptions) announce(a *cli.App, nodes []*server.Server, dir string) error {
+	if a.Options.Output != cli.OutputJSON {
+		printAddresses(a, nodes, o, dir)
+		o.printExports(a, nodes)
+		return nil
+	}
+	addrs := cli.MapSlice(nodes, (*server.Server).Addr)
+	urls := cli.MapSlice(nodes, o.url)
+	return cli.WriteJSONLine(a.Stdout, devJSON{Addr: addrs[0], URL: urls[0], Addrs: addrs, URLs: urls, CA: o.tls.PeerCA, DataDir: dir})
+}
+
 func printAddresses(a *cli.App, nodes []*server.Server, o *devOptions, dir string) {
 	cli.Printf(a.Stdout, "spex: a cluster of %s with %s is ready\n", cli.Plural(len(nodes), "node"), cli.Plural(o.shards, "shard"))
 	for _, s := range nodes {
 		http := ""
 		if s.HTTPAddr() != "" {
-			http = "  " + o.scheme() + "://" + s.HTTPAddr()
+			http = "  " + o.url(s)
 		}
 		cli.Printf(a.Stdout, "  %-12s %s%s\n", s.NodeID(), s.Addr(), http)
 	}

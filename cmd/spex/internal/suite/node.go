@@ -1,0 +1,138 @@
+package suite
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// patience bounds a call to the node, and the wait for pending verdicts.
+const patience = time.Minute
+
+// Node says how to reach a node of spex dev.
+type Node struct {
+	// Addr is for gRPC, and URL for HTTP.
+	Addr, URL string
+	// TLS is nil for plain text.
+	TLS *client.TLSFiles
+	// QueueDir is where the clients for TypeScript and Python keep the steps that they have not sent yet.
+	QueueDir string
+}
+
+// ofOtherCluster are the variables with which the user reaches another cluster.
+var ofOtherCluster = []string{"SPEX_CA", "SPEX_CERT", "SPEX_KEY", "SPEX_SERVER_NAME", "SPEX_TOKEN", "SPEX_TOKEN_FILE"}
+
+// environment changes an environment so that clients use the node.
+func (n Node) environment(env []string) []string {
+	env = slices.DeleteFunc(env, func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.Contains(ofOtherCluster, name)
+	})
+	if n.TLS != nil {
+		env = append(env, "SPEX_CA="+n.TLS.CA)
+	}
+	return append(env, "SPEX_ADDR="+n.Addr, "SPEX_URL="+n.URL, "SPEX_QUEUE_DIR="+n.QueueDir)
+}
+
+func (n Node) dial(ctx context.Context, namespace string) (*client.Client, error) {
+	return client.Dial(ctx, client.Options{Addresses: []string{n.Addr}, Namespace: namespace, TLSFiles: n.TLS, Timeout: patience})
+}
+
+// Apply applies specifications.
+func (n Node) Apply(ctx context.Context, a *cli.App, specs []*spec.Specification) error {
+	if len(specs) == 0 {
+		return nil
+	}
+	c, err := n.dial(ctx, a.Namespace())
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for _, s := range specs {
+		message := s.Proto()
+		if _, err := c.ApplySpecification(ctx, message); err != nil {
+			return fmt.Errorf("apply %s: %w", message.GetName(), err)
+		}
+	}
+	return nil
+}
+
+// standing is how a namespace stands after the command.
+type standing struct {
+	namespace string
+	list      *spexv1.ListDeviationsResponse
+	// open has the instances that still have time for something.
+	open map[awaited][]string
+}
+
+// awaited names the deadline of a rule, or the timeout of a state.
+type awaited struct{ spec, name string }
+
+// read returns the standing of every namespace, since tests may make their own.
+func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
+	c, err := n.dial(ctx, a.Namespace())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	namespaces, err := c.Namespaces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []standing
+	for _, namespace := range namespaces.GetNamespaces() {
+		s, err := n.readNamespace(ctx, a.InNamespace(namespace.GetName()))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// readNamespace does not wait for findings to settle: the command has ended, so no late step can come.
+func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
+	s := standing{namespace: a.Namespace(), open: map[awaited][]string{}}
+	c, err := n.dial(ctx, s.namespace)
+	if err != nil {
+		return s, err
+	}
+	defer c.Close()
+	// The instances come first, so that a deadline which passes meanwhile is in the list.
+	for in, err := range c.List(ctx, client.ListFilter{PageSize: client.MaxPage}) {
+		if err != nil {
+			return s, err
+		}
+		for _, deadline := range view.OpenDeadlines(in) {
+			key := awaited{in.GetSpec(), fmt.Sprintf("the deadline of rule %q", deadline.Rule)}
+			if deadline.Rule == "" {
+				key.name = fmt.Sprintf("the timeout of state %q", in.GetState())
+			}
+			s.open[key] = append(s.open[key], in.GetId())
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	req := &spexv1.ListDeviationsRequest{WithDue: true, WithEnded: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST}
+	pending := func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Pending }
+	for {
+		s.list, err = view.ListDeviations(ctx, a, c, req)
+		if err != nil || !slices.ContainsFunc(s.list.GetBlindSpots(), pending) {
+			return s, err
+		}
+		if err := signal.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return s, err
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package suite
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/tidwall/gjson"
+)
+
+// sendQueued sends the files that clients have left in QueueDir. Many test runners end their workers without the handlers for exit,
+// and the last steps would be missing without a trace. sdk/README.md describes the files.
+func (n Node) sendQueued(ctx context.Context) error {
+	files, err := fs.Glob(os.DirFS(n.QueueDir), "*.steps")
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{}
+	defer transport.CloseIdleConnections()
+	if n.TLS != nil {
+		authority, err := os.ReadFile(n.TLS.CA)
+		if err != nil {
+			return err
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(authority)
+	}
+	web := &http.Client{Transport: transport, Timeout: patience}
+	for _, file := range files {
+		lines, err := os.ReadFile(filepath.Join(n.QueueDir, file))
+		if errors.Is(err, fs.ErrNotExist) { // a client that still runs has sent it
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := n.post(ctx, web, batchOf(lines)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// batchOf returns the request for the lines of a file.
+func batchOf(lines []byte) []byte {
+	var steps [][]byte
+	var dropped []byte
+	for line := range bytes.Lines(lines) {
+		switch {
+		case !bytes.HasSuffix(line, []byte("\n")): // its call has not returned
+		case gjson.GetBytes(line, "run").Exists():
+			dropped = line // the last count includes the earlier ones
+		default:
+			steps = append(steps, line)
+		}
+	}
+	return fmt.Appendf(nil, `{"brief":true,"transitions":[%s],"dropped":[%s]}`, bytes.Join(steps, []byte(",")), dropped)
+}
+
+// post sends a batch. The list of deviations shows the steps that are refused.
+func (n Node) post(ctx context.Context, web *http.Client, batch []byte) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL+"/v1/transitions:batch", bytes.NewReader(batch))
+	if err != nil {
+		return err
+	}
+	resp, err := web.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", resp.Status, body)
+	}
+	return err
+}

@@ -1,0 +1,138 @@
+package suite
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The kinds of a findingJSON.
+const (
+	kindChecked   = "checked"
+	kindDeviation = "deviation"
+	kindUnchecked = "unchecked"
+	kindOpen      = "open_deadline"
+)
+
+// shownInstances is how many instances a line about open deadlines names.
+const shownInstances = 5
+
+// resultJSON is the result of `spex dev` with a command.
+type resultJSON struct {
+	Status   int           `json:"status"`   // the exit status of the command
+	Findings []findingJSON `json:"findings"` // what was checked, and what was found
+}
+
+// findingJSON is one line of that result.
+type findingJSON struct {
+	Kind      string `json:"kind"`      // `checked`, `deviation`, `unchecked` or `open_deadline`
+	Namespace string `json:"namespace"` // empty if it is about the whole run
+	Spec      string `json:"spec"`      // empty if it may be about any specification
+	Name      string `json:"name"`      // the same in each run
+	Text      string `json:"text"`      // the details
+	Fails     bool   `json:"fails"`     // whether it fails the run
+}
+
+// verdict returns the answer "no" if a finding fails the run.
+func (r resultJSON) verdict() error {
+	failing := slices.DeleteFunc(slices.Clone(r.Findings), func(f findingJSON) bool { return !f.Fails })
+	switch len(failing) {
+	case 0:
+		return nil
+	case 1:
+		return cli.AnswerNo("not passed: %s", failing[0].Text)
+	}
+	return cli.AnswerNo("not passed, for %d reasons. The first: %s", len(failing), failing[0].Text)
+}
+
+// judge decides what fails the run.
+func (o *Options) judge(all []standing) (findings []findingJSON) {
+	checked := false
+	for _, s := range all {
+		add := func(kind, spec, name, text string, fails bool) {
+			findings = append(findings, findingJSON{kind, s.namespace, spec, name, text, fails})
+		}
+		for _, d := range s.list.GetList() {
+			text := fmt.Sprintf("%s (%d in all, last by %q)", cmp.Or(d.GetExplanation(), d.GetTitle()), d.GetCount(), d.GetLastInstance())
+			add(kindDeviation, d.GetSpec(), d.GetTitle(), text, o.gates.Deviation && d.GetFails())
+		}
+		learning := map[string]bool{}
+		for _, b := range s.list.GetBlindSpots() {
+			if b.GetKind() == triage.Learning {
+				learning[b.GetSpec()] = true
+			}
+			// A held step would be lost, which is a deviation.
+			hidesDeviation := b.GetKind() == triage.Held || b == triage.Incomplete(s.list) || b == triage.DeadSource(s.list, "")
+			fails := o.gates.Unchecked && !isNote(b)
+			if hidesDeviation {
+				fails = o.gates.Any()
+			}
+			name := strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason()))
+			add(kindUnchecked, b.GetSpec(), name, b.GetText(), fails)
+		}
+		for _, c := range s.list.GetChecked() {
+			if c.GetSteps() > 0 && !learning[c.GetSpec()] {
+				checked = true
+				add(kindChecked, c.GetSpec(), "steps were checked", cli.Plural(c.GetSteps(), "step"), false)
+			}
+		}
+		findings = append(findings, o.openDeadlines(s)...)
+	}
+	if !checked {
+		const text = "nothing was checked: report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'"
+		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: text, Fails: o.gates.Any()})
+	}
+	return findings
+}
+
+// isNote reports whether a line only says that the tests lack a case.
+func isNote(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.RuleNeverRan }
+
+func (o *Options) openDeadlines(s standing) (findings []findingJSON) {
+	for key, ids := range s.open {
+		ids = slices.Compact(slices.Sorted(slices.Values(ids)))
+		shown := strings.Join(ids[:min(len(ids), shownInstances)], ", ")
+		if len(ids) > shownInstances {
+			shown += fmt.Sprintf(" and %d more", len(ids)-shownInstances)
+		}
+		text := fmt.Sprintf("%s: %s is open for %s", key.spec, key.name, shown)
+		findings = append(findings, findingJSON{kindOpen, s.namespace, key.spec, key.name, text, o.expireDeadlines && o.gates.Deviation})
+	}
+	slices.SortFunc(findings, func(a, b findingJSON) int { return cmp.Compare(a.Text, b.Text) })
+	return findings
+}
+
+// drawing returns the function that writes the result for people.
+func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
+	label := "Not judged without --expire-deadlines"
+	if o.expireDeadlines {
+		label = "Counted as missed"
+	}
+	return func(w io.Writer, p cli.Painter) {
+		for _, s := range all {
+			if len(all) > 1 {
+				cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "namespace "+s.namespace))
+			}
+			list := proto.CloneOf(s.list)
+			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, isNote)
+			view.DrawDeviations(w, p, list, true)
+			for _, b := range s.list.GetBlindSpots() {
+				if isNote(b) {
+					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())
+				}
+			}
+			for _, open := range o.openDeadlines(s) {
+				cli.Printf(w, "%s: %s\n", label, open.Text)
+			}
+		}
+	}
+}

@@ -1,0 +1,106 @@
+// Package suite runs a command, such as a test suite, against the node of spex dev, and judges the steps that it reports.
+package suite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+)
+
+// stopPatience is how long an interrupted command has before it is killed.
+const stopPatience = 5 * time.Second
+
+// Options say what to run, and what fails it.
+type Options struct {
+	// Command is the program with its arguments.
+	Command []string
+
+	junit           string
+	expireDeadlines bool
+	gates           view.Gates
+}
+
+// Flags adds the flags to a command.
+func (o *Options) Flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.junit, "junit", "", "with a command: also write the result to this `file`, as JUnit XML")
+	f.BoolVar(&o.expireDeadlines, "expire-deadlines", false, "with a command: count the deadlines and timeouts that are open at its end as missed")
+	f.BoolVar(&o.gates.Deviation, "fail-on-deviation", true, "with a command: exit with status 1 for a deviation, or if nothing was checked")
+	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 if anything was not checked, except for a rule whose case did not come up")
+}
+
+// CheckUnused returns an error if a flag is given that needs a command.
+func (o *Options) CheckUnused() error {
+	if o.junit != "" || o.expireDeadlines || o.gates.Unchecked {
+		return cli.Usagef("--junit, --expire-deadlines and --fail-on-unchecked need a command: add one after --")
+	}
+	return nil
+}
+
+// Run runs the command, and prints the result. A failure of the command comes before any other error.
+func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
+	status, err := o.execute(ctx, a, node)
+	if err != nil {
+		return err
+	}
+	var failed error
+	if status != 0 {
+		failed = cli.ChildFailed(o.Command[0], status)
+	}
+	if ctx.Err() != nil {
+		return cmp.Or(failed, ctx.Err())
+	}
+	err = o.report(ctx, a, node, status)
+	if failed != nil && err != nil {
+		a.Notef("spex: %v", err)
+	}
+	return cmp.Or(failed, err)
+}
+
+// execute returns the exit status of the command, in the way of a shell.
+func (o *Options) execute(ctx context.Context, a *cli.App, node Node) (int, error) {
+	cmd := exec.CommandContext(ctx, o.Command[0], o.Command[1:]...)
+	cmd.Env = node.environment(os.Environ())
+	cmd.Stdin = a.Stdin
+	cmd.Stdout = a.Stdout
+	cmd.Stderr = a.Stderr
+	if a.Options.Output == cli.OutputJSON {
+		cmd.Stdout = a.Stderr
+	}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = stopPatience
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
+		return 0, fmt.Errorf("start the command: %w", err)
+	}
+	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return 128 + int(status.Signal()), nil
+	}
+	return cmd.ProcessState.ExitCode(), nil
+}
+
+// report judges what the command has sent, and writes the result.
+func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int) error {
+	if err := node.sendQueued(ctx); err != nil {
+		return fmt.Errorf("send the steps that the command has left in its queue: %w", err)
+	}
+	all, err := node.read(ctx, a)
+	if err != nil {
+		return fmt.Errorf("read the deviations: %w", err)
+	}
+	result := resultJSON{Status: status, Findings: o.judge(all)}
+	if err := errors.Join(a.Emit(result, o.drawing(all)), o.writeJUnit(result)); err != nil {
+		return err
+	}
+	return result.verdict()
+}
