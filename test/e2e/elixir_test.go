@@ -77,7 +77,7 @@ func TestElixirReadsConformance(t *testing.T) {
 	for name, text := range map[string]string{
 		"door.yaml": "{name: door, model: specification, transitions: [[shut, knock, shut]], rules: [{name: once, action: knock, require: count.knock == 0}]}",
 		"knock.exs": `
-for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, System.fetch_env!("DOCS"))
+Code.require_file("load.exs", System.fetch_env!("DOCS"))
 {:ok, _} = Supervisor.start_link([{SpexService, url: System.fetch_env!("SPEX_URL")}], strategy: :one_for_one)
 :ok = SpexService.init_instance("door", 1)
 :ok = SpexService.transition(1, :knock, :shut)
@@ -95,35 +95,34 @@ true = message =~ "once"
 
 // manager calls every function of the library's DistributedInstanceManager.
 const manager = `
-for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, System.fetch_env!("DOCS"))
 ExUnit.start(autorun: false)
 import ExUnit.Assertions
-alias SpexService, as: Spex
+alias Spex.Errors.{ImplModelError, InstanceError, TransitionError}
 url = System.fetch_env!("SPEX_URL")
 
 assert_raise ArgumentError, ~r/distribution_factor is 0/, fn -> Spex.start_link(url: url, distribution_factor: 0) end
 {:ok, _} = Supervisor.start_link([Spex.child_spec(url: url, distribution_factor: 3)], strategy: :one_for_one)
-assert PartitionSupervisor.partitions(Spex) == 3
+assert PartitionSupervisor.partitions(SpexService) == 3
 assert Spex.all_instances() == {:ok, []}
 
 assert Spex.init_instance(Door, {:door, "a/1"}, %{floor: 2}) == :ok
 assert Spex.transition({:door, "a/1"}, :open, :wide) == :ok
 assert Spex.init_instance!(Door, 2) == :ok
 assert Spex.transition!(2, :open, :wide) == :ok
-assert_raise Spex.Error, ~r/"open" from state "wide"/, fn -> Spex.transition!(2, :open, :wide) end
-assert_raise Spex.Error, fn -> Spex.init_instance!(Door, 2) end
+assert_raise TransitionError, ~r/"open" from state "wide"/, fn -> Spex.transition!(2, :open, :wide) end
+assert_raise InstanceError, fn -> Spex.init_instance!(Door, 2) end
 assert Spex.init_instance_async(:lamp, 3, nil, :dark) == :ok
 assert Spex.transition_async(3, :switch, :bright) == :ok
-assert {:ok, [%{identifier: "3", specification: :lamp, current_state: :bright}]} = Spex.all_instances(:lamp)
+assert {:ok, [%{identifier: 3, meta: nil, specification: :lamp, current_state: :bright}]} = Spex.all_instances(:lamp)
 
 assert {:ok, %{specification: Door, identifier: {:door, "a/1"}, current_state: :wide} = door} = Spex.get_instance({:door, "a/1"})
-assert door.meta == %{"floor" => "2"}
+assert door.meta == %{floor: 2}
 assert [{:open, :wide, %DateTime{}}, {:__initialisation__, :shut, %DateTime{}}] = door.transitions
 assert {:error, %{reason: :instance_identifier_not_found}} = Spex.get_instance(:nobody)
 
 assert Spex.mock_instance!(Door, 2, :shut, %{mocked: true}) == :ok
-assert {:ok, %{current_state: :shut, meta: %{"mocked" => "true"}}} = Spex.get_instance(2)
-assert_raise Spex.Error, fn -> Spex.mock_instance!(Window, 4, :shut) end
+assert {:ok, %{current_state: :shut, meta: %{mocked: true}}} = Spex.get_instance(2)
+assert_raise SpexService.Error, fn -> Spex.mock_instance!(Window, 4, :shut) end
 
 assert {:ok, [%{specification: Door, learning_mode?: false}, %{specification: :lamp, learning_mode?: true} = lamp]} = Spex.all_impl_models()
 assert lamp.transitions == MapSet.new([{nil, :__initialisation__, :dark}, {:dark, :switch, :bright}])
@@ -132,16 +131,53 @@ assert file =~ "Learning mode: true" and file =~ "dark --[switch]-> bright"
 File.write!("lamp.spex", file)
 
 ids = fn -> with {:ok, all} <- Spex.all_instances(), do: all |> Enum.map(& &1.identifier) |> Enum.sort() end
-assert ids.() == ["2", "3", ~s({:door, "a/1"})]
+assert ids.() == [2, 3, {:door, "a/1"}]
 assert Spex.delete_instances(&(&1.current_state == :wide)) == :ok
-assert ids.() == ["2", "3"]
+assert ids.() == [2, 3]
 assert Spex.delete_instance(3) == :ok
 assert Spex.delete_instance(3) == :ok
-assert ids.() == ["2"]
+assert ids.() == [2]
 
 # An instance that has begun anew since the filter saw it stays.
 assert Spex.delete_instances(fn _ -> {Spex.delete_instance(2), Spex.init_instance!(Door, 2)} end) == :ok
-assert ids.() == ["2"]
+assert ids.() == [2]
+
+# Terms come back as they were given, and no argument ends a worker.
+workers = PartitionSupervisor.which_children(SpexService)
+terms = [:atom, {:a, [1.5]}, ~D[2026-03-01], <<255, 0, 7::112>>, "", "..", "a\nb", [1 | 2], %{}, %{1 => :a, "1" => <<200>>}, self()]
+for term <- terms do
+  assert Spex.init_instance_async(Door, term, term) == :ok
+  assert Spex.transition(term, :knock, :shut) == :ok
+  assert {:ok, %Spex.InstanceManager.Instance{identifier: ^term, meta: ^term}} = Spex.get_instance(term)
+end
+assert_raise ArgumentError, fn -> Spex.transition_async(2, "knock", :shut) end
+assert {:error, %SpexService.Error{reason: :limit_exceeded}} = Spex.init_instance(Door, :big, String.duplicate("x", 9000))
+
+# Filters see these terms.
+Spex.mock_instance!(Door, 2, :shut, %{keep: true})
+assert Spex.delete_instances(&(&1.identifier in terms)) == :ok
+Spex.init_instance!(Door, :spare)
+assert Spex.delete_instances(&(!&1.meta[:keep])) == :ok
+
+# Another identifier with the same text reaches nothing.
+assert {:error, %InstanceError{context: %{instance_identifier: "2"}}} = Spex.get_instance("2")
+assert {:error, %InstanceError{reason: :instance_identifier_not_found}} = Spex.transition("2", :open, :wide)
+assert_raise ArgumentError, fn -> Spex.init_instance(Door, "2") end
+assert_raise ArgumentError, fn -> Spex.mock_instance!(Door, "2", :wide) end
+assert Spex.delete_instance("2") == :ok
+
+# No filter guesses about the instance of another program.
+{:ok, _} = :httpc.request(:post, {url <> "/v1/namespaces/default/instances", [], ~c"application/json", ~s({"spec":"lamp","id":"z"})}, [], [])
+assert_raise SpexService.Error, fn -> Spex.delete_instances(fn _ -> true end) end
+assert Spex.delete_instance("z") == :ok
+assert ids.() == [2]
+assert PartitionSupervisor.which_children(SpexService) == workers
+
+assert {:error, %ImplModelError{reason: :impl_model_not_found}} = Spex.init_instance(:safe, :vault)
+assert {:error, %TransitionError{context: context}} = Spex.transition(2, :kick, :wide)
+assert %{deviating_transition: {:shut, :kick, :wide}, instance: %{identifier: 2, current_state: :wide}} = context
+Spex.delete_instance(2)
+Spex.init_instance!(Door, 2)
 
 # Lists and histories have more than one page.
 for n <- 1..1000, do: Spex.init_instance_async(Door, {:many, n})
@@ -169,7 +205,7 @@ func TestElixirHasEveryFunction(t *testing.T) {
 			s.spex("spec", "apply", path)
 		}
 	}
-	if out := e.run(filepath.Join(e.dir, "manager.exs")); out != "" {
+	if out := e.run("-r", "load.exs", filepath.Join(e.dir, "manager.exs")); out != "" {
 		t.Errorf("warnings, or errors of asynchronous calls:\n%s", out)
 	}
 	s.spex("model", "import", filepath.Join(e.dir, "lamp.spex"))
@@ -209,8 +245,10 @@ System.halt(0)
 
 // movedApplication is the application after its move to Spex.
 const movedApplication = `
-for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, System.fetch_env!("DOCS"))
+Code.require_file("load.exs", System.fetch_env!("DOCS"))
 {:ok, _} = Supervisor.start_link([{SpexService, url: System.fetch_env!("SPEX_URL")}], strategy: :one_for_one)
+{:ok, %{specification: Shop.Order, meta: %{region: :eu, customer: _}, transitions: steps}} = Spex.get_instance({:order, 1})
+true = steps |> List.last() |> elem(0) |> is_atom()
 :ok = SpexService.transition({:order, 1}, :ship, :lost)
 {:error, %{reason: :run_violation, message: "After" <> _}} = SpexService.transition({:order, 1}, :pay, :paid)
 :ok = SpexService.transition_async("order 2", :checkout, :waiting)
@@ -264,7 +302,9 @@ paid --[ship]-> away
 	for id, want := range map[string]string{
 		"{:order, 1}": `{paid 5 map[customer:ann "the" first region:eu]}`, "order 2": "{paid 3 map[]}", "3": "{away 5 map[]}",
 	} {
-		if got := decode[instance](t, s.spex("instance", "get", id, "-o", "json")); fmt.Sprint(got) != want {
+		got := decode[instance](t, s.spex("instance", "get", id, "-o", "json"))
+		delete(got.Meta, "__elixir__") // the application has read it
+		if fmt.Sprint(got) != want {
 			t.Errorf("%s is %v, want %s", id, got, want)
 		}
 	}

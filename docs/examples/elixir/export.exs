@@ -4,7 +4,7 @@
 #     elixir docs/examples/elixir/export.exs spex_dets
 #
 # The logs are written to the current directory. Stop the application first: what it does later is not in them.
-for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, __DIR__)
+Code.require_file("load.exs", __DIR__)
 
 defmodule Export do
   import SpexService, only: [text: 1]
@@ -24,7 +24,8 @@ defmodule Export do
   end
 
   def write(spec, instances) do
-    keys = instances |> Enum.flat_map(&Map.keys(&1.meta || %{})) |> Enum.uniq() |> Enum.sort()
+    instances = Enum.map(instances, &%{&1 | meta: SpexService.Terms.pack(spec, &1.identifier, &1.meta)})
+    keys = instances |> Enum.flat_map(&Map.keys(&1.meta)) |> Enum.uniq() |> Enum.sort()
     header = ["case", "activity", "state", "time"] ++ Enum.map(keys, &("meta." <> text(&1)))
     File.write!(text(spec) <> ".csv", [row(header) | Enum.map(instances, &rows(&1, keys))])
 
@@ -36,12 +37,12 @@ defmodule Export do
   # The library has the newest step first. The oldest is the initialisation, and carries the metadata.
   defp rows(instance, keys) do
     for {action, state, time} <- Enum.reverse(instance.transitions) do
-      meta = if action == :__initialisation__, do: instance.meta || %{}, else: %{}
-      row([instance.identifier, action, state, DateTime.to_iso8601(time)] ++ Enum.map(keys, &Map.get(meta, &1, "")))
+      meta = if action == :__initialisation__, do: instance.meta, else: %{}
+      row([text(instance.identifier), action, state, DateTime.to_iso8601(time)] ++ Enum.map(keys, &Map.get(meta, &1, "")))
     end
   end
 
-  defp row(fields), do: [fields |> Enum.map(&[?", String.replace(text(&1), "\"", "\"\""), ?"]) |> Enum.intersperse(","), "\n"]
+  defp row(fields), do: [fields |> Enum.map(&[?", String.replace(to_string(&1), "\"", "\"\""), ?"]) |> Enum.intersperse(","), "\n"]
 end
 
 case System.argv() do

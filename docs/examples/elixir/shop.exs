@@ -6,12 +6,9 @@
 #     elixir docs/examples/elixir/shop.exs checkout ship                  # nobody has paid
 #
 # Another service than the one on this machine is named by SPEX_URL.
-for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, __DIR__)
+Code.require_file("load.exs", __DIR__)
 
 defmodule Shop do
-  # This line is new in the application. All below it is as it was.
-  alias SpexService, as: Spex
-
   def begin(order), do: Spex.init_instance(:order, order, %{customer: "ann"})
   def checkout(order), do: Spex.transition(order, :checkout, :pending)
   def cancel(order), do: Spex.transition(order, :cancel, :cancelled)

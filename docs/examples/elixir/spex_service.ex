@@ -2,11 +2,10 @@ defmodule SpexService do
   @moduledoc """
   The functions of the instance managers of the Elixir library Spex, on a Spex service.
 
-  Start it where the library was started, and give it the library's name where it was called:
+  Start it where the library was started. The module `Spex` below passes the calls of the application on:
 
       children = [{SpexService, url: "http://127.0.0.1:7380"}]
 
-      alias SpexService, as: Spex
       :ok = Spex.init_instance(Shop.Order, {:order, 17}, %{customer: "ann"})
       :ok = Spex.transition({:order, 17}, :checkout, :pending)
 
@@ -17,27 +16,10 @@ defmodule SpexService do
   The number of shards belongs to the service: `spex server --shards`.
   """
   require Logger
-  alias SpexService.JSON
-
-  defmodule Error do
-    @moduledoc "Why a step was refused, or stored as a deviation. `reason` is an atom, as in the library."
-    defexception [:reason, :message]
-  end
-
-  defmodule Instance do
-    @moduledoc """
-    An instance, with `{action, state, time}` for each step that the service keeps, the newest first.
-
-    The specification, states and actions are atoms if the application has these atoms, and else text. The keys and values
-    of `meta` are text. So is `identifier` in a list, and all functions take it in that form too.
-    """
-    defstruct [:specification, :identifier, :meta, :current_state, :transitions]
-  end
-
-  defmodule ImplModel do
-    @moduledoc "The model of the newest version of a specification. `transitions` is a `MapSet` of `{from, action, to}`."
-    defstruct [:specification, :transitions, :learning_mode?]
-  end
+  alias Spex.Errors.{ImplModelError, InstanceError, TransitionError}
+  alias Spex.ImplModel
+  alias Spex.InstanceManager.Instance
+  alias SpexService.{Error, JSON, Terms}
 
   @patience_ms 10_000
 
@@ -56,54 +38,66 @@ defmodule SpexService do
   end
 
   def init_instance(spec, id, meta \\ nil, initial_state \\ nil),
-    do: in_turn(id, fn -> init(spec, id, meta, initial_state) end)
+    do: in_turn(id, init(spec, id, meta, initial_state))
 
   def init_instance!(spec, id, meta \\ nil, initial_state \\ nil),
     do: ok!(init_instance(spec, id, meta, initial_state))
 
   def init_instance_async(spec, id, meta \\ nil, initial_state \\ nil),
-    do: Agent.cast(worker(id), fn _ -> log(init(spec, id, meta, initial_state), id) end)
+    do: later(id, init(spec, id, meta, initial_state))
 
-  def transition(id, action, state), do: in_turn(id, fn -> step(id, action, state) end)
+  def transition(id, action, state), do: in_turn(id, step(id, action, state))
   def transition!(id, action, state), do: ok!(transition(id, action, state))
-  def transition_async(id, action, state), do: Agent.cast(worker(id), fn _ -> log(step(id, action, state), id) end)
+  def transition_async(id, action, state), do: later(id, step(id, action, state))
 
   @doc "Puts an instance into a state without any check, for tests. It replaces an instance with this identifier."
   def mock_instance!(spec, id, state, meta \\ nil) do
-    body = %{spec: text(spec), id: text(id), state: text(state), meta: texts(meta)}
-    ok!(in_turn(id, fn -> post("/instances:mock", body) end))
+    body = %{spec: text(spec), id: text(id), state: Terms.name!(state), meta: Terms.pack(spec, id, meta)}
+
+    mock = fn ->
+      case find(id) do
+        {:error, %Error{}} = error -> error
+        :other -> collision(id)
+        _own_or_absent -> post("/instances:mock", body, id)
+      end
+    end
+
+    ok!(in_turn(id, mock))
   end
 
-  def get_instance(id) do
-    with {:ok, {instance, _incarnation}} <- read(id), do: {:ok, %{instance | identifier: id}}
-  end
+  def get_instance(id), do: in_turn(id, fn -> read_own(id) end)
 
   @doc "Reads every instance with its history, one request each. `spex instance list` is the quicker way to search."
   def all_instances(spec \\ nil) do
-    each_instance(spec, fn instance, _incarnation -> {:ok, instance} end)
+    with {:ok, all} <- read_all(spec), do: {:ok, Enum.map(all, &elem(&1, 0))}
   end
 
   @doc "Returns `:ok` also if there is no such instance."
-  def delete_instance(id), do: delete(id, [])
+  def delete_instance(id) do
+    case in_turn(id, fn -> find(id) end) do
+      {:ok, stored} -> delete(stored)
+      {:error, %Error{}} = error -> error
+      _other_or_absent -> :ok
+    end
+  end
 
   @doc """
-  Deletes the instances for which `filter` is true. This is not atomic: each instance is read, tested in the calling process,
-  and deleted, even if it has taken a step in between. After an error, the earlier ones stay deleted.
+  Deletes the instances for which `filter` is true. This is not atomic: all instances are read, tested in the calling process,
+  and deleted, even if they have taken a step in between. After an error, the earlier ones stay deleted.
   """
   def delete_instances(filter) when is_function(filter, 1) do
-    visit = fn instance, incarnation ->
-      if filter.(instance), do: delete(instance.identifier, incarnation: incarnation), else: :ok
-    end
-
-    with {:ok, []} <- each_instance(nil, visit), do: :ok
+    with {:ok, all} <- read_all(nil),
+         selected = for({instance, stored} <- all, filter.(instance), do: stored),
+         {:ok, []} <- collect(selected, &delete/1),
+         do: :ok
   end
 
   def all_impl_models do
     each_model(fn name ->
       with {:ok, model} <- get("/models/" <> segment(name), []) do
-        transitions = MapSet.new(model["transitions"], &{term(&1["from"]), term(&1["action"]), term(&1["to"])})
+        transitions = MapSet.new(model["transitions"], &{Terms.atom(&1["from"]), Terms.atom(&1["action"]), Terms.atom(&1["to"])})
         learning? = model["info"]["mode"] != "MODEL_MODE_SEALED"
-        {:ok, %ImplModel{specification: term(name), transitions: transitions, learning_mode?: learning?}}
+        {:ok, %ImplModel{specification: Terms.atom(name), transitions: transitions, learning_mode?: learning?}}
       end
     end)
   end
@@ -117,49 +111,91 @@ defmodule SpexService do
   end
 
   @doc "How a term of the application is written in the service, where all names are text."
-  def text(term) when is_binary(term), do: term
-  def text(term) when is_atom(term) or is_number(term), do: to_string(term)
-  def text(term), do: inspect(term, limit: :infinity, printable_limit: :infinity)
-
-  defp texts(meta), do: Map.new(meta || %{}, fn {key, value} -> {text(key), text(value)} end)
-
-  # The way back from text. Other programs can send any name, and atoms are never freed, so this makes no new ones.
-  defp term(""), do: nil
-
-  defp term(text) do
-    String.to_existing_atom(text)
-  rescue
-    ArgumentError -> text
-  end
+  defdelegate text(term), to: Terms
 
   # The calls about one instance go through one process, and so follow each other.
   defp worker(id), do: {:via, PartitionSupervisor, {__MODULE__, text(id)}}
-  defp in_turn(id, call), do: Agent.get(worker(id), fn _ -> call.() end, :infinity)
+
+  defp in_turn(id, call) do
+    case Agent.get(worker(id), fn _ -> guarded(call) end, :infinity) do
+      {:raised, kind, reason, stack} -> :erlang.raise(kind, reason, stack)
+      result -> result
+    end
+  end
+
+  defp later(id, call), do: Agent.cast(worker(id), fn _ -> log(guarded(call), id) end)
+
+  # A worker outlives whatever a call does, since the calls of other processes wait in it.
+  defp guarded(call) do
+    call.()
+  catch
+    kind, reason -> {:raised, kind, reason, __STACKTRACE__}
+  end
 
   defp await_earlier_calls do
     for {_, pid, _, _} <- PartitionSupervisor.which_children(__MODULE__), is_pid(pid), do: Agent.get(pid, & &1, :infinity)
   end
 
+  # `init` and `step` convert their arguments in the calling process, and return the call for the worker.
   defp init(spec, id, meta, initial_state) do
-    body = %{spec: text(spec), id: text(id), meta: texts(meta), initial_state: text(initial_state || ""), event_time: now()}
-    post("/instances", body)
+    body = %{spec: text(spec), id: text(id), meta: Terms.pack(spec, id, meta), initial_state: Terms.name!(initial_state)}
+
+    fn ->
+      with {:error, %InstanceError{}} = in_use <- post("/instances", Map.put(body, :event_time, now()), id) do
+        if find(id) == :other, do: collision(id), else: in_use
+      end
+    end
   end
 
-  defp step(id, action, state),
-    do: post(path(id) <> "/transitions", %{action: text(action), to_state: text(state), event_time: now()})
+  defp step(id, action, state) do
+    body = %{action: Terms.name!(action), to_state: Terms.name!(state)}
+
+    fn ->
+      body = Map.put(body, :event_time, now())
+
+      case find(id) do
+        {:ok, stored} -> post(path(id) <> "/transitions", Map.put(body, :incarnation, stored["incarnation"]), id)
+        # The service refuses the step too, and lists it as not checked.
+        {:error, %InstanceError{}} -> post(path(id) <> "/transitions", body, id)
+        :other -> not_found(id)
+        error -> error
+      end
+    end
+  end
 
   defp now, do: DateTime.to_iso8601(DateTime.utc_now())
 
-  defp delete(id, query) do
-    url = url(path(id), [request_id: request_id()] ++ query)
+  defp delete(%{"id" => id, "incarnation" => incarnation}) do
+    url = url(path(id), request_id: request_id(), incarnation: incarnation)
     with {:ok, _} <- in_turn(id, fn -> request(:delete, {url, []}) end), do: :ok
   end
 
+  # Returns `:other` if the instance belongs to another identifier with the same text, such as 17 for "17".
+  defp find(id) do
+    with {:ok, %{"instance" => stored}} <- about(get(path(id), []), id) do
+      case Terms.unpack(stored["meta"]) do
+        {_, ^id, _} -> {:ok, stored}
+        {_, _, _} -> :other
+        :absent -> {:ok, stored}
+        :unreadable -> raise unknown_terms(stored)
+      end
+    end
+  end
+
+  defp read_own(id) do
+    case read(id) do
+      {:ok, {%Instance{identifier: ^id} = instance, _}} -> {:ok, instance}
+      {:ok, _} -> not_found(id)
+      error -> about(error, id)
+    end
+  end
+
   defp read(id) do
-    with {:ok, [%{"instance" => now} | _] = pages} <- in_turn(id, fn -> pages(path(id) <> "/history", newest_first: true) end) do
-      steps = for page <- pages, step <- page["steps"], do: {term(step["action"]), term(step["state"]), time(step)}
-      instance = %Instance{specification: term(now["spec"]), identifier: now["id"], meta: now["meta"]}
-      {:ok, {%{instance | current_state: term(now["state"]), transitions: steps}, now["incarnation"]}}
+    with {:ok, [%{"instance" => stored} | _] = pages} <- pages(path(id) <> "/history", newest_first: true) do
+      {spec, id, meta} = with missing when is_atom(missing) <- Terms.unpack(stored["meta"]), do: raise(unknown_terms(stored))
+      steps = for page <- pages, step <- page["steps"], do: {Terms.atom(step["action"]), Terms.atom(step["state"]), time(step)}
+      state = Terms.atom(stored["state"])
+      {:ok, {%Instance{specification: spec, identifier: id, meta: meta, current_state: state, transitions: steps}, stored}}
     end
   end
 
@@ -168,16 +204,15 @@ defmodule SpexService do
     time
   end
 
-  defp each_instance(spec, visit) do
+  defp read_all(spec) do
     await_earlier_calls()
 
-    with {:ok, pages} <- pages("/instances", spec: text(spec || ""), page_size: 1000) do
+    with {:ok, pages} <- pages("/instances", spec: if(spec, do: text(spec), else: ""), page_size: 1000) do
       collect(for(page <- pages, instance <- page["instances"], do: instance["id"]), fn id ->
         case read(id) do
-          {:ok, {instance, incarnation}} -> visit.(instance, incarnation)
           # It was deleted or pruned after the list was read.
           {:error, %{reason: :instance_identifier_not_found}} -> :ok
-          error -> error
+          result -> result
         end
       end)
     end
@@ -226,12 +261,12 @@ defmodule SpexService do
   end
 
   # What is sent again has the same request id, so that the service does not record it twice.
-  defp post(path, body) do
+  defp post(path, body, id) do
     body = body |> Map.put(:request_id, request_id()) |> JSON.encode() |> IO.iodata_to_binary()
 
-    with {:ok, body} <- request(:post, {url(path), [], ~c"application/json", body}) do
+    with {:ok, body} <- about(request(:post, {url(path), [], ~c"application/json", body}), id) do
       case JSON.decode(body) do
-        %{"rejected" => true} = step -> {:error, rejection(step)}
+        %{"rejected" => true} = step -> {:error, rejection(step, id)}
         _ -> :ok
       end
     end
@@ -277,7 +312,41 @@ defmodule SpexService do
   end
 
   # The step is stored all the same, since it did happen.
-  defp rejection(step), do: %Error{reason: reason(step), message: step["explanation"]}
+  defp rejection(step, id) do
+    instance =
+      case guarded(fn -> read_own(id) end) do
+        {:ok, instance} -> instance
+        _ -> nil
+      end
+
+    transition = {Terms.atom(step["from_state"]), Terms.atom(step["action"]), Terms.atom(step["state"])}
+    context = %{instance: instance, deviating_transition: transition}
+    %TransitionError{reason: reason(step), context: context, message: step["explanation"]}
+  end
+
+  # Gives an error of the service the shape that it has in the library.
+  defp about({:error, %Error{reason: reason, message: message}}, id)
+       when reason in [:instance_identifier_not_found, :instance_identifier_already_in_use],
+       do: {:error, %InstanceError{reason: reason, context: %{instance_identifier: id}, message: message}}
+
+  defp about({:error, %Error{reason: :impl_model_not_found, message: message}}, _),
+    do: {:error, %ImplModelError{reason: :impl_model_not_found, message: message}}
+
+  defp about(result, _), do: result
+
+  defp not_found(id),
+    do: about({:error, %Error{reason: :instance_identifier_not_found, message: "there is no instance #{inspect(id)}"}}, id)
+
+  defp collision(id),
+    do: raise(ArgumentError, "another identifier has the same text as #{inspect(id)}: put one of them into a tuple")
+
+  defp unknown_terms(%{"id" => id}) do
+    message =
+      "the identifier and metadata of #{id} cannot be returned as they were given. If another program began it, " <>
+        "give this application its own :namespace. Otherwise load the modules that have its atoms"
+
+    %Error{reason: :unknown_terms, message: message}
+  end
 
   # A run can be forbidden although no step of it is so alone. The last two reasons have the names that the library gives them.
   defp reason(%{"conformance" => "forbidden", "broken_rules" => [_ | _]}), do: :rule_broken
@@ -292,6 +361,7 @@ defmodule SpexService do
   defp ok!({:error, error}), do: raise(error)
 
   defp log(:ok, _), do: :ok
+  defp log({:raised, kind, reason, _}, id), do: Logger.error("Spex: #{text(id)}: #{Exception.format_banner(kind, reason)}")
   defp log({:error, error}, id), do: Logger.error("Spex: #{text(id)}: #{error.reason}: #{error.message}")
 
   defp segment(text), do: URI.encode(text, &URI.char_unreserved?/1)
@@ -302,5 +372,12 @@ defmodule SpexService do
     hex = Base.encode16(<<System.os_time(:millisecond)::48, 7::4, a::12, 2::2, b::62>>, case: :lower)
     <<p1::binary-8, p2::binary-4, p3::binary-4, p4::binary-4, p5::binary>> = hex
     Enum.join([p1, p2, p3, p4, p5], "-")
+  end
+end
+
+defmodule Spex do
+  @moduledoc "The functions of `SpexService`, under the name of the library."
+  for {name, arity} <- SpexService.__info__(:functions) do
+    defdelegate unquote(name)(unquote_splicing(Macro.generate_arguments(arity, __MODULE__))), to: SpexService
   end
 end

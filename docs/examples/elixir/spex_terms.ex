@@ -1,0 +1,62 @@
+defmodule SpexService.Terms do
+  @moduledoc """
+  Converts between the terms of an application and the text of the service.
+
+  Text is for people and for searches, and different terms may have the same. So one key of an instance's metadata keeps its
+  specification, identifier and metadata exactly.
+  """
+  @key "__elixir__"
+  @max_searchable_keys 63
+  @max_searchable_bytes 2048
+
+  @doc "How a term is written in the service."
+  @spec text(term()) :: String.t()
+  def text(term) when is_atom(term) or is_number(term), do: text(to_string(term))
+
+  def text(term) do
+    if is_binary(term) and name?(term), do: term, else: inspect(term, limit: :infinity, printable_limit: :infinity)
+  end
+
+  defp name?(text), do: String.valid?(text) and text not in ["", ".", ".."] and not (text =~ ~r/\p{Cc}/u)
+
+  @doc "The text of a state or an action. Only an atom would come back as it was given."
+  @spec name!(atom()) :: String.t()
+  def name!(atom) when is_atom(atom), do: to_string(atom)
+  def name!(other), do: raise(ArgumentError, "states and actions are atoms, and #{inspect(other)} is none")
+
+  @doc "The atom for a name. Other programs can send any name, and atoms are never freed, so an unknown name stays text."
+  @spec atom(String.t()) :: atom() | String.t()
+  def atom(""), do: nil
+  def atom("__initialisation__"), do: :__initialisation__
+  def atom("__internal__"), do: :__internal__
+
+  def atom(text) do
+    String.to_existing_atom(text)
+  rescue
+    ArgumentError -> text
+  end
+
+  @doc "The metadata for the service."
+  @spec pack(term(), term(), term()) :: %{String.t() => String.t()}
+  def pack(spec, id, meta) do
+    Map.put(searchable(meta), @key, Base.encode64(:erlang.term_to_binary({spec, id, meta})))
+  end
+
+  defp searchable(meta) when is_map(meta) and map_size(meta) <= @max_searchable_keys do
+    texts = Map.new(Map.to_list(meta), fn {key, value} -> {text(key), text(value)} end)
+    bytes = IO.iodata_length([Map.keys(texts), Map.values(texts)])
+    if bytes <= @max_searchable_bytes, do: texts, else: %{}
+  end
+
+  defp searchable(_), do: %{}
+
+  @doc "The arguments of `pack/3`, or `:absent` if another program began the instance."
+  @spec unpack(map()) :: {term(), term(), term()} | :absent | :unreadable
+  def unpack(%{@key => packed}) do
+    {_, _, _} = :erlang.binary_to_term(Base.decode64!(packed), [:safe])
+  rescue
+    _ in [ArgumentError, MatchError] -> :unreadable
+  end
+
+  def unpack(_), do: :absent
+end
