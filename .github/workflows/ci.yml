@@ -22,7 +22,7 @@ jobs:
           - {name: test, steps: test long}
           - {name: lint, steps: format modules build reference vet staticcheck protobuf workflows vulnerabilities}
           - {name: race, steps: race}
-          - {name: e2e, steps: e2e postgres}
+          - {name: e2e, steps: e2e sdk postgres}
           - {name: compatibility, steps: install compatible released}
           - {name: chart, steps: chart}
           - {name: browser, steps: browser}

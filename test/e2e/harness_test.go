@@ -40,6 +40,9 @@ func TestMain(m *testing.M) {
 	if text := os.Getenv(replicaProgram); text != "" {
 		os.Exit(runReplica(text))
 	}
+	if os.Getenv(driverProgram) != "" {
+		os.Exit(runDriver())
+	}
 	// The free space and memory of this machine must not affect the tests. The tests of full disks and of
 	// little memory set the limits by flags.
 	for _, limit := range []string{"SPEX_SPACE_LOW", "SPEX_SPACE_STOP", "SPEX_MEMORY_LOW"} {

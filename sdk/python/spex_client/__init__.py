@@ -1,0 +1,6 @@
+"""Reports the steps of a service to Spex."""
+
+from ._client import Spex
+from ._types import SpexError, Stats, Verdict
+
+__all__ = ["Spex", "SpexError", "Stats", "Verdict"]

@@ -1,0 +1,66 @@
+"""Where a step comes from: its sender, its trace and its causes."""
+
+import os
+import re
+import socket
+import sys
+from urllib.parse import quote, unquote
+
+from ._types import Headers
+
+MAX_CAUSES = 16
+
+
+def _pairs(text: str, separator: str) -> list[tuple[str, str]]:
+    parts = (pair.partition("=") for pair in text.split(separator))
+    return [(name.strip(), value.strip()) for name, _, value in parts]
+
+
+def sender_of(service: str | None, release: str | None, replica: str | None) -> dict[str, str]:
+    """Complete a sender from the variables of OpenTelemetry."""
+    attributes = {name: unquote(value) for name, value in _pairs(os.getenv("OTEL_RESOURCE_ATTRIBUTES", ""), ",")}
+    service = service or os.getenv("OTEL_SERVICE_NAME") or attributes.get("service.name", "")
+    release = release or attributes.get("service.version", "")
+    for name in ("service.instance.id", "k8s.pod.name", "host.name"):
+        replica = replica or attributes.get(name)
+    if not (service or release or replica):
+        return {}
+    return {"service": service, "release": release, "replica": replica or socket.gethostname()}
+
+
+def trace_of(headers: Headers | None) -> str | None:
+    """Return the trace of the active span, or else that of the headers."""
+    current_span = getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)
+    active = current_span().get_span_context().trace_id if current_span else 0
+    if active:
+        return f"{active:032x}"
+    if headers is None:
+        return None
+    match = re.match(r"..-(?!0{32})([0-9a-f]{32})-", headers.get("traceparent") or "")
+    return match[1] if match else None
+
+
+def _causes_in(baggage: str) -> list[tuple[str, str]]:
+    """Return the instances and request ids in a baggage header, both percent-encoded."""
+    members = [value.partition(";")[0] for name, value in _pairs(baggage, ",") if name == "spex"]
+    return [pair for member in members for pair in _pairs(unquote(member), "&")]
+
+
+def _instance(encoded: str) -> tuple[str, str]:
+    namespace, _, id = encoded.rpartition("/")
+    return unquote(namespace or "default"), unquote(id)
+
+
+def causes_of(headers: Headers, namespace: str, id: str) -> list[str]:
+    """Return the causes that headers name for an instance, without those for which Spex would refuse the step."""
+    causes = _causes_in(headers.get("baggage") or "")
+    requests = dict.fromkeys(unquote(request) for of, request in causes if _instance(of) == (namespace, id))
+    return [request for request in requests if request.isprintable() and 0 < len(request.encode()) <= 128][:MAX_CAUSES]
+
+
+def with_cause(baggage: str, namespace: str, id: str, request: str) -> str:
+    """Return a baggage header in which a request replaces the causes of its instance."""
+    causes = [f"{quote(namespace, safe='')}/{quote(id, safe='')}={quote(request, safe='')}"]
+    causes += [f"{of}={other}" for of, other in _causes_in(baggage) if _instance(of) != (namespace, id)]
+    others = [member for member in baggage.split(",") if member.partition("=")[0].strip() not in ("", "spex")]
+    return ",".join([*others, "spex=" + quote("&".join(causes[:MAX_CAUSES]), safe="")])

@@ -1,0 +1,170 @@
+"""Sends a queue in a thread, one batch at a time, so that the steps of an instance stay in order."""
+
+import random
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import Any
+
+from ._queue import Entry, Queue
+from ._transport import Transport, error_of
+from ._types import SpexError, Verdict
+
+LINGER = 0.02
+MAX_PAUSE = 1.0
+BATCH_STEPS = 500
+BATCH_BYTES = 512 << 10
+
+# The reasons that no retry mends.
+FINAL = {
+    "INVALID_ARGUMENT",
+    "LIMIT_EXCEEDED",
+    "RESERVED_NAME",
+    "REQUEST_ID_REUSED",
+    "OUTCOME_UNKNOWN",
+    "MODEL_LIMIT",
+    "INSTANCE_IDENTIFIER_NOT_FOUND",
+    "INSTANCE_IDENTIFIER_ALREADY_IN_USE",
+    "SPECIFICATION_NOT_FOUND",
+    "IMPL_MODEL_NOT_FOUND",
+}
+
+
+class Delivery:
+    """The thread of one process."""
+
+    def __init__(self, queue: Queue, transport: Transport, report: Callable[[SpexError], None]) -> None:
+        self._queue = queue
+        self._transport = transport
+        self._report = report
+        self._changed = threading.Condition(queue.lock)  # guards the next three fields
+        self._started = False
+        self._idle = False
+        self._urgent = False
+        self.stopped = threading.Event()
+
+    def wake(self, urgent: bool = False) -> None:
+        """Have new entries sent soon, or at once. The caller holds the lock of the queue."""
+        if not self._started:
+            with suppress(RuntimeError):  # the interpreter ends, or has too many threads
+                threading.Thread(target=self._run, name="spex", daemon=True).start()
+                self._started = True
+        if urgent or self._idle:
+            self._urgent |= urgent
+            self._idle = False
+            self._changed.notify_all()
+
+    def flush(self, timeout: float) -> bool:
+        end = time.monotonic() + timeout
+        with self._changed:
+            if not self._wait_for(list(self._queue.entries), end):
+                return False
+            self._queue.note_dropped()  # a refusal may have dropped further steps
+            return self._wait_for([entry for entry in self._queue.entries if not entry.instance], end)
+
+    def report_errors(self) -> None:
+        with self._changed:
+            errors = list(self._queue.errors)
+            self._queue.errors.clear()
+        for error in errors:
+            self._report(error)
+
+    def _wait_for(self, entries: list[Entry], end: float) -> bool:
+        if entries:
+            self.wake(urgent=True)
+        while entries:
+            if entries[-1] not in self._queue.entries:
+                entries.pop()
+            elif self.stopped.is_set() or not self._changed.wait(end - time.monotonic()):
+                return False
+        return True
+
+    def _run(self) -> None:
+        pause = LINGER
+        next_recovery = 0.0
+        while not self.stopped.is_set():
+            blocked: set[str] = set()
+            failed = True
+            try:
+                for batch in self._batches(self._await_entries(), blocked):
+                    self._send(batch, blocked)
+                failed = bool(blocked)
+                if time.monotonic() > next_recovery:
+                    next_recovery = time.monotonic() + MAX_PAUSE
+                    with self._changed:
+                        self._queue.recover(at_start=False)
+            except Exception as error:  # the thread must outlive any response
+                self._report(error if isinstance(error, SpexError) else SpexError("INTERNAL", repr(error)))
+            self.report_errors()
+            pause = min(2 * pause, MAX_PAUSE) if failed else LINGER
+            if failed:
+                self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5))
+        self._transport.close()
+
+    def _await_entries(self) -> list[Entry]:
+        with self._changed:
+            self._idle = not self._queue.entries
+            self._changed.wait_for(lambda: not self._idle, MAX_PAUSE)
+            self._changed.wait_for(lambda: self._urgent, LINGER)
+            self._urgent = False
+            self._queue.seal(only_if_due=True)
+            return list(self._queue.entries)
+
+    def _batches(self, entries: list[Entry], blocked: set[str]) -> Iterator[list[Entry]]:
+        """Yield the steps of instances that are not blocked. Each count follows alone, so that it holds up no step."""
+        batch: list[Entry] = []
+        size = 0
+        for entry in entries:
+            if not entry.instance or entry.instance in blocked or entry not in self._queue.entries:
+                continue
+            batch.append(entry)
+            size += len(entry.line)
+            if len(batch) >= BATCH_STEPS or size >= BATCH_BYTES:
+                yield batch
+                batch = []
+                size = 0
+        if batch:
+            yield batch
+        yield from ([entry] for entry in entries if not entry.instance)
+
+    def _send(self, batch: list[Entry], blocked: set[str]) -> None:
+        is_count = not batch[0].instance
+        field = b"dropped" if is_count else b"transitions"
+        brief = b"false" if any(entry.verdict for entry in batch) else b"true"
+        body = b'{"brief":%b,"%b":[%b]}' % (brief, field, b",".join(entry.line for entry in batch))
+        results = self._transport.request("/v1/transitions:batch", body).get("results")
+        if results is None or len(results) != (0 if is_count else len(batch)):
+            raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
+        refused: set[str] = set()
+        with self._changed:
+            for entry, result in zip(batch, results or [{}], strict=True):
+                if "error" in result:
+                    error = error_of(result["error"], f"{entry.instance!r}: ")
+                    self._queue.errors.append(error)
+                    if error.reason not in FINAL:
+                        blocked.add(entry.instance)
+                        continue
+                    if error.reason != "OUTCOME_UNKNOWN":
+                        refused.add(entry.instance)
+                        self._queue.note_gap(entry.instance, result["error"]["message"])
+                    if entry.verdict:
+                        entry.verdict.set_exception(error)
+                elif entry.verdict:
+                    entry.verdict.set_result(_verdict_of(result["response"]))
+                self._queue.remove(entry)
+            if refused:
+                for entry in [entry for entry in self._queue.entries if entry.instance in refused]:
+                    self._queue.drop(entry, "Spex has refused an earlier step")
+            self._changed.notify_all()
+
+
+def _verdict_of(response: dict[str, Any]) -> Verdict:
+    skipped = not response["conformance"] or response["effect"] in ("EFFECT_SKIPPED", "EFFECT_OUT_OF_ORDER")
+    return Verdict(
+        conformance="unchecked" if skipped else response["conformance"],
+        explanation=response["explanation"],
+        state=response["state"],
+        revisable=response["revisable"],
+        unchecked_rules=response["unchecked_rules"],
+    )

@@ -1,0 +1,113 @@
+"""Keeps lines in a directory that processes share without locks, by the rules in sdk/README.md."""
+
+import os
+import re
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from io import FileIO
+from pathlib import Path
+
+from ._clock import timestamp, uuid7
+
+WRITTEN_FOR = 1.0
+ABANDONED_AFTER = 5.0
+MAX_LINES = 500
+
+
+@dataclass(slots=True)
+class Segment:
+    """A file that is deleted once nothing holds it. Each waiting line holds it, and so does its writer."""
+
+    path: Path
+    size: int
+    deletable: bool  # False if another process may still append to it
+    holds: int = 1
+
+
+@dataclass(slots=True)
+class _Writer:
+    until: float
+    file: FileIO
+    segment: Segment
+    lines: int = 0
+
+
+class Spool:
+    """The files of one process. Its methods may raise OSError, and need the lock of the queue."""
+
+    def __init__(self, directory: Path, max_bytes: int) -> None:
+        self._directory = directory
+        self._room = max_bytes
+        self._held: set[str] = set()
+        self._writer: _Writer | None = None
+
+    def append(self, line: bytes) -> Segment:
+        """Write a line, and return the segment to release for it."""
+        self.seal(only_if_due=True)
+        if self._room < 0:
+            raise OSError("its files are too large")
+        if self._writer is None:
+            until = time.time() + WRITTEN_FOR
+            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}.steps"
+            file = FileIO(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600))
+            self._writer = _Writer(until, file, self._hold(path, 0, deletable=True))
+        writer = self._writer
+        written = writer.file.write(line + b"\n")
+        if written <= len(line):
+            self.seal()  # nothing may follow half a line
+            raise OSError("its disk is full")
+        writer.lines += 1
+        writer.segment.holds += 1
+        writer.segment.size += written
+        self._room -= written
+        return writer.segment
+
+    def seal(self, only_if_due: bool = False) -> None:
+        """End the file that is being written."""
+        writer = self._writer
+        if writer is None:
+            return
+        if only_if_due and writer.lines < MAX_LINES and time.time() < writer.until:
+            return
+        self._writer = None
+        writer.file.close()
+        self.release(writer.segment)
+
+    def release(self, segment: Segment) -> None:
+        segment.holds -= 1
+        if segment.holds > 0:
+            return
+        self._room += segment.size
+        if segment.deletable:
+            segment.path.unlink(missing_ok=True)
+        self._held.discard(segment.path.name)
+
+    def recover(self, room: int, also_fresh: bool) -> Iterator[tuple[bytes, Segment]]:
+        """Yield about `room` bytes of the lines of other processes, the oldest first. The caller releases each line."""
+        for path in sorted(self._directory.glob("*.steps")):
+            if room <= 0:
+                return
+            if path.name in self._held:
+                continue
+            try:
+                abandoned = time.time() - path.stat().st_mtime > ABANDONED_AFTER
+                if abandoned:
+                    os.utime(path)  # the others leave it alone for a while
+                elif not also_fresh:
+                    continue
+                content = path.read_bytes()
+            except FileNotFoundError:
+                continue
+            lines = content.split(b"\n")[:-1]
+            segment = self._hold(path, len(content), deletable=abandoned)
+            segment.holds += len(lines)
+            room -= len(content)
+            for line in lines:
+                yield line, segment
+            self.release(segment)
+
+    def _hold(self, path: Path, size: int, deletable: bool) -> Segment:
+        self._held.add(path.name)
+        self._room -= size
+        return Segment(path, size, deletable)

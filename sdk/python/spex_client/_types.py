@@ -1,0 +1,84 @@
+"""What callers give and get."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal, Protocol, TypedDict
+from uuid import UUID
+
+Id = str | int | UUID
+
+
+class Headers(Protocol):
+    """The headers of any web framework, or a dict with names in lower case."""
+
+    def get(self, name: str, /) -> str | None: ...
+
+
+class EventOptions(TypedDict, total=False):
+    """The details that steps and beginnings share."""
+
+    state: str
+    """The state afterwards. Default: the specification decides."""
+    time: datetime
+    """When it happened. Without a zone it is local time. Default: now."""
+    request_id: str
+    """Spex stores one step for each request id of an instance. Default: a new UUIDv7."""
+    trace_id: str
+    """Default: the trace of the active OpenTelemetry span, or of `headers`."""
+    headers: Headers
+    """Those of the incoming message, for the trace in `traceparent` and the causes in `baggage`."""
+
+
+class BeginOptions(EventOptions, total=False):
+    """The details of a beginning."""
+
+    meta: Mapping[str, object]
+    """Values by which you can find the instance."""
+
+
+class StepOptions(EventOptions, total=False):
+    """The details of a step."""
+
+    data: Mapping[str, object]
+    """The values that rules read. Spex keeps their text, and None is no value."""
+    after: Sequence[str]
+    """The request ids of the steps that this step follows from."""
+    adopt: str
+    """The specification with which Spex adopts the instance, if it began before you reported steps."""
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """What Spex says about a step."""
+
+    conformance: Literal["ok", "new", "pending", "unclear", "forbidden", "unchecked"]
+    """A step is "pending" while it waits for its causes, and "unchecked" if Spex has skipped it."""
+    explanation: str
+    state: str
+    revisable: bool
+    """Whether a late step may still withdraw "forbidden"."""
+    unchecked_rules: Sequence[str]
+
+
+@dataclass(frozen=True)
+class Stats:
+    """How many entries wait for Spex, and how many steps this process has dropped."""
+
+    waiting: int
+    dropped: int
+
+
+class SpexError(Exception):
+    """A step has not reached Spex, or was refused.
+
+    `reason` is one of the API, such as "INVALID_ARGUMENT", or "DROPPED", "DIRECTORY" or "TIMEOUT".
+    """
+
+    def __init__(self, reason: str, message: str) -> None:
+        super().__init__(reason, message)
+        self.reason = reason
+        self.message = message
+
+    def __str__(self) -> str:
+        return self.message

@@ -1,0 +1,28 @@
+"""Judges an instance for a test."""
+
+from contextlib import closing
+from urllib.parse import quote
+
+from ._transport import Endpoints, Transport
+from ._types import SpexError
+
+# The fields of an instance that fail a test if they are set.
+FAULTS = ("broken_rules", "overdue_rules", "unchecked_rules", "timed_out", "held", "lost", "order_unknown")
+
+
+def faults_of(endpoints: Endpoints, namespace: str, id: str) -> list[str]:
+    """Say what is wrong with an instance, or was not checked."""
+    path = f"/v1/namespaces/{quote(namespace, safe='')}/instances/{quote(id, safe='')}"
+    try:
+        with closing(Transport(endpoints)) as transport:
+            history = transport.request(f"{path}/history?newest_first=true")
+    except SpexError as error:
+        return [error.message]
+    instance = history["instance"]
+    fields = [field for field in FAULTS if instance[field]]
+    if instance["conformance"] != "ok":
+        fields.insert(0, "conformance")
+    if not fields:
+        return []
+    explanations = [step["explanation"] for step in reversed(history["steps"]) if step["explanation"]]
+    return [f"{field}: {instance[field]}" for field in fields] + explanations

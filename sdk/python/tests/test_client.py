@@ -1,0 +1,73 @@
+"""Runs under spex dev with docs/examples/order.yaml. What all clients share is in test/e2e/clients_test.go."""
+
+import asyncio
+import multiprocessing
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from uuid import UUID, uuid4
+
+from spex_client import Spex, SpexError
+
+
+class ClientTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.spex = Spex(directory="", on_error=lambda _: None)
+        self.addCleanup(self.spex.close)
+
+    def checkout(self, id: UUID) -> UUID:
+        self.spex.begin("order", id)
+        self.spex.step(id, "checkout")
+        return id
+
+    def pay(self, id: UUID) -> str:
+        return self.spex.check(id, "pay", timeout=60).conformance
+
+    def test_threads(self) -> None:
+        with ThreadPoolExecutor(16) as pool:
+            ids = pool.map(self.checkout, [uuid4() for _ in range(200)])
+            self.assertEqual(set(pool.map(self.pay, ids)), {"ok"})
+
+    def test_asyncio_keeps_a_step_whose_caller_gave_up(self) -> None:
+        async def ship(id: UUID) -> str:
+            with self.assertRaises(SpexError):
+                await self.spex.acheck(id, "pay", timeout=0)
+            return (await self.spex.acheck(id, "ship", timeout=60)).conformance
+
+        self.assertEqual(asyncio.run(ship(self.checkout(uuid4()))), "ok")
+
+    def test_forked_children_flush_their_own_steps(self) -> None:
+        waiting = self.checkout(uuid4())
+        ids = [uuid4() for _ in range(4)]
+        children = [multiprocessing.get_context("fork").Process(target=self.checkout, args=[id]) for id in ids]
+        for child in children:
+            child.start()
+        for child in children:
+            child.join()
+        self.assertEqual({self.pay(id) for id in [waiting, *ids]}, {"ok"})
+
+    def test_no_argument_raises(self) -> None:
+        untyped: Any = self.spex
+        untyped.step(None, "pay")
+        untyped.step("a", float("nan"))
+        untyped.step("b", "pay", data=7)
+        untyped.step("c", "pay", dta={})
+        untyped.step("d", "x" * 100_000)
+        self.assertEqual(self.spex.stats.dropped, 5)
+
+    def test_steps_arrive_although_the_directory_is_gone(self) -> None:
+        reasons: set[str] = set()
+        with tempfile.TemporaryDirectory() as directory:
+            self.spex = Spex(directory=directory, on_error=lambda error: reasons.add(error.reason))
+        with self.spex:
+            id = self.checkout(uuid4())
+            self.spex.verify(id)
+            self.assertEqual(self.pay(id), "ok")
+        self.assertEqual(reasons, {"DIRECTORY"})
+
+    def test_malformed_headers_cost_no_step(self) -> None:
+        for cause in ("", "%2500", "x" * 200, "&%&/=="):
+            id = self.checkout(uuid4())
+            headers = {"baggage": f",=,spex={id}={cause}", "traceparent": cause}
+            self.assertEqual(self.spex.check(id, "pay", headers=headers).state, "paid")

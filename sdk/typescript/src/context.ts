@@ -1,0 +1,70 @@
+// Where a step comes from: its sender, its trace and its causes.
+import { hostname } from "node:os";
+import { unescape as decode, escape as encode } from "node:querystring";
+import type { Options, StepOptions } from "./types.js";
+
+const MAX_CAUSES = 16;
+const OTEL_API = Symbol.for("opentelemetry.js.api.1");
+const OTEL_SPAN = Symbol.for("OpenTelemetry Context Key SPAN");
+
+type Span = { spanContext(): { traceId: string } };
+type Globals = { [OTEL_API]?: { context?: { active(): { getValue(key: symbol): Span | undefined } } } };
+
+/** Splits a list such as "a=1,b=2". */
+function pairs(list: string, separator: string): [string, string][] {
+  return list.split(separator).map((pair) => {
+    const [name = "", ...value] = pair.split("=");
+    return [name.trim(), value.join("=").trim()];
+  });
+}
+
+function header(headers: StepOptions["headers"], name: string): string {
+  if (typeof headers?.get === "function") return headers.get(name) ?? "";
+  return String((headers as Record<string, unknown> | undefined)?.[name] ?? "");
+}
+
+/** Completes a sender from the variables of OpenTelemetry. */
+export function senderOf(given: Options["sender"]): Options["sender"] {
+  const attributes = new Map(pairs(process.env.OTEL_RESOURCE_ATTRIBUTES ?? "", ","));
+  const attribute = (name: string): string => decode(attributes.get(name) ?? "");
+  const service = given?.service || process.env.OTEL_SERVICE_NAME || attribute("service.name");
+  const release = given?.release || attribute("service.version");
+  const replica = given?.replica || ["service.instance.id", "k8s.pod.name", "host.name"].map(attribute).find(Boolean);
+  return service || release || replica ? { service, release, replica: replica || hostname() } : undefined;
+}
+
+/** Returns the trace of the active span, or else that of the headers. */
+export function traceOf(headers: StepOptions["headers"]): string | undefined {
+  const span = (globalThis as Globals)[OTEL_API]?.context?.active().getValue(OTEL_SPAN);
+  const candidates = [span?.spanContext().traceId, header(headers, "traceparent").slice(3, 35)];
+  return candidates.find((id) => id && /^(?!0+$)[0-9a-f]{32}$/.test(id));
+}
+
+/** Returns the instances and request ids in a baggage header, both percent-encoded. */
+function causesIn(baggage: string): [string, string][] {
+  const members = pairs(baggage, ",").filter(([name]) => name === "spex");
+  return members.flatMap(([, value]) => pairs(decode(value.replace(/;.*/, "")), "&"));
+}
+
+function isInstance(encoded: string, namespace: string, id: string): boolean {
+  const names = encoded.split("/").map((name) => decode(name));
+  return names.at(-1) === id && (names.at(-2) ?? "default") === namespace;
+}
+
+/** Returns the causes that headers name for an instance, without those for which Spex would refuse the step. */
+export function causesOf(headers: StepOptions["headers"], namespace: string, id: string): string[] {
+  if (!headers) return [];
+  const requests = causesIn(header(headers, "baggage"))
+    .filter(([instance]) => isInstance(instance, namespace, id))
+    .map(([, request]) => decode(request))
+    .filter((request) => /^\P{Cc}+$/u.test(request) && Buffer.byteLength(request) <= 128);
+  return [...new Set(requests)].slice(0, MAX_CAUSES);
+}
+
+/** Returns a baggage header in which a request replaces the causes of its instance. */
+export function withCause(baggage: string, namespace: string, id: string, request: string): string {
+  const others = causesIn(baggage).filter(([instance]) => !isInstance(instance, namespace, id));
+  const causes = [[`${encode(namespace)}/${encode(id)}`, encode(request)], ...others].slice(0, MAX_CAUSES);
+  const member = encode(causes.map((cause) => cause.join("=")).join("&"));
+  return [...baggage.split(",").filter((other) => !/^\s*(spex\s*=|$)/.test(other)), `spex=${member}`].join(",");
+}

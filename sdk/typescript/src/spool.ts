@@ -1,0 +1,105 @@
+import * as fs from "node:fs";
+import { join, resolve } from "node:path";
+import { now, timestamp, uuid7 } from "./clock.js";
+
+const WRITTEN_FOR_MS = 1000;
+const ABANDONED_AFTER_MS = 5000;
+const MAX_LINES = 500;
+
+/** A file that is deleted once nothing holds it. Each waiting line holds it, and so does its writer. */
+export interface Segment {
+  path: string;
+  holds: number;
+  bytes: number;
+  /** False if another process may still append to it. */
+  deletable: boolean;
+}
+
+/** Keeps lines in a directory that processes share without locks, by the rules in sdk/README.md. */
+export class Spool {
+  readonly #directory: string;
+  readonly #held = new Set<string>();
+  #bytes = 0;
+  #open?: { segment: Segment; fd: number; until: number; lines: number };
+
+  constructor(
+    directory: string,
+    private readonly maxBytes: number,
+  ) {
+    this.#directory = resolve(directory);
+    fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    fs.accessSync(directory, fs.constants.W_OK);
+  }
+
+  /** Writes a line of so many bytes, and returns the segment to release for it. */
+  append(line: string, bytes: number): Segment {
+    this.sealIfDue();
+    if (this.#bytes > this.maxBytes) throw new Error("its files are too large");
+    if (!this.#open) {
+      const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}.steps`);
+      const until = now() + WRITTEN_FOR_MS;
+      this.#open = { fd: fs.openSync(path, "ax", 0o600), segment: this.#hold(path, 0, true), until, lines: 0 };
+    }
+    const open = this.#open;
+    if (fs.writeSync(open.fd, `${line}\n`) <= bytes) {
+      this.seal(); // nothing may follow half a line
+      throw new Error("its disk is full");
+    }
+    open.lines++;
+    open.segment.holds++;
+    open.segment.bytes += bytes;
+    this.#bytes += bytes;
+    return open.segment;
+  }
+
+  sealIfDue(): void {
+    if (this.#open && (this.#open.lines >= MAX_LINES || now() > this.#open.until)) this.seal();
+  }
+
+  /** Ends the file that is being written. */
+  seal(): void {
+    const open = this.#open;
+    if (!open) return;
+    this.#open = undefined;
+    fs.closeSync(open.fd);
+    this.release(open.segment);
+  }
+
+  release(segment: Segment): void {
+    segment.holds--;
+    if (segment.holds > 0) return;
+    this.#bytes -= segment.bytes;
+    if (segment.deletable) fs.rmSync(segment.path, { force: true });
+    this.#held.delete(segment.path);
+  }
+
+  /** Yields about `room` bytes of the lines of other processes, the oldest first. The caller releases each line. */
+  *recover(room: number, alsoFresh: boolean): Generator<[string, Segment]> {
+    let left = room;
+    for (const name of fs.readdirSync(this.#directory).sort()) {
+      const path = join(this.#directory, name);
+      if (left <= 0) return;
+      if (!name.endsWith(".steps") || this.#held.has(path)) continue;
+      try {
+        const abandoned = now() - fs.statSync(path).mtimeMs > ABANDONED_AFTER_MS;
+        if (!abandoned && !alsoFresh) continue;
+        if (abandoned) fs.utimesSync(path, now() / 1000, now() / 1000); // the others leave it alone for a while
+        const content = fs.readFileSync(path);
+        const lines = content.toString().split("\n").slice(0, -1);
+        const segment = this.#hold(path, content.length, abandoned);
+        segment.holds += lines.length;
+        left -= content.length;
+        for (const line of lines) yield [line, segment];
+        this.release(segment);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+      }
+    }
+  }
+
+  #hold(path: string, bytes: number, deletable: boolean): Segment {
+    this.#held.add(path);
+    this.#bytes += bytes;
+    return { path, holds: 1, bytes, deletable };
+  }
+}

@@ -1,0 +1,85 @@
+/** The identifier of an instance. A number stands for its text. */
+export type Id = string | number | bigint;
+
+/** Spex keeps the text of each value. `null` and `undefined` are no value. */
+export type Values = Readonly<Record<string, string | number | bigint | boolean | Date | null | undefined>>;
+
+/** The settings of a client. */
+export interface Options {
+  /** The HTTP addresses of nodes, separated by commas. Default: SPEX_URL, or http://127.0.0.1:7380. */
+  url?: string;
+  /** Default: SPEX_NAMESPACE, or "default". */
+  namespace?: string;
+  /** Keeps the steps until Spex has them. Processes may share it. Default: SPEX_QUEUE_DIR, or none. */
+  directory?: string;
+  /** Steps are dropped while so many bytes of JSON wait. Default: 32 MiB. */
+  maxBytes?: number;
+  /** Default: the content of SPEX_TOKEN_FILE, or SPEX_TOKEN. */
+  token?: string;
+  /** A PEM file with the authorities to trust. Default: SPEX_CA, or those of Node.js. */
+  ca?: string;
+  /** A PEM file with this client's certificate. Default: SPEX_CERT. */
+  cert?: string;
+  /** A PEM file with the key of `cert`. Default: SPEX_KEY. */
+  key?: string;
+  /** Who takes the steps. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES. */
+  sender?: { service?: string; release?: string; replica?: string };
+  /** Hears of outages, and of refused and dropped steps. Default: a warning for each reason, once a minute. */
+  onError?: (error: SpexError) => void;
+}
+
+interface EventOptions {
+  /** The state afterwards. Default: the specification decides. */
+  state?: string;
+  /** When it happened. Default: now. */
+  time?: Date;
+  /** Spex stores one step for each request id of an instance. Default: a new UUIDv7. */
+  requestId?: string;
+  /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
+  traceId?: string;
+  /** The headers of the incoming message, for the trace in `traceparent` and the causes in `baggage`. */
+  headers?: Readonly<Record<string, string | string[] | undefined>> | { get(name: string): string | null };
+}
+
+/** The details of a beginning. */
+export interface BeginOptions extends EventOptions {
+  /** Values by which you can find the instance. */
+  meta?: Values;
+}
+
+/** The details of a step. */
+export interface StepOptions extends EventOptions {
+  /** The values that rules read. */
+  data?: Values;
+  /** The request ids of the steps that this step follows from. */
+  after?: readonly string[];
+  /** The specification with which Spex adopts the instance, if it began before you reported steps. */
+  adopt?: string;
+}
+
+/** What Spex says about a step. */
+export interface Verdict {
+  /** A step is "pending" while it waits for its causes, and "unchecked" if Spex has skipped it. */
+  conformance: "ok" | "new" | "pending" | "unclear" | "forbidden" | "unchecked";
+  /** Why the step is not "ok". */
+  explanation: string;
+  /** The state after the step. */
+  state: string;
+  /** Whether a late step may still withdraw "forbidden". */
+  revisable: boolean;
+  /** The rules that could not be checked at this step. */
+  uncheckedRules: string[];
+}
+
+/** A step has not reached Spex, or was refused. */
+export class SpexError extends Error {
+  override readonly name = "SpexError";
+
+  /** @param reason A reason of the API, such as "INVALID_ARGUMENT", or "DROPPED", "DIRECTORY" or "TIMEOUT". */
+  constructor(
+    readonly reason: string,
+    message: string,
+  ) {
+    super(message);
+  }
+}
