@@ -254,6 +254,9 @@ func startDevNodes(a *cli.App, o *devOptions, host string, first int, dir string
 		return nil, err
 	}
 	gossipTimings.FirstContact = 100 * time.Millisecond
+	if o.nodes == 1 { // no other node can be the leader, so an election need not wait for one
+		raftTiming.Refused = 40 * time.Millisecond
+	}
 	memory := (&memoryOptions{limits: memwatch.DefaultLimits()}).watch(logger, o.nodes)
 	var nodes []*server.Server
 	var join []string
