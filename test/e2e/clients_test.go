@@ -211,9 +211,10 @@ func (s *clientScene) exit() {
 }
 
 func (s *clientScene) tls() {
-	secrets, err := drillkit.NewSecrets(s.t.TempDir(), "spex", "127.0.0.1")
-	s.must(err)
 	web := freePorts(s.t, 1)[0]
+	host, _, _ := strings.Cut(web, ":")
+	secrets, err := drillkit.NewSecrets(s.t.TempDir(), "spex", host)
+	s.must(err)
 	secure := startServers(s.t, 1, append(secrets.Flags(), "--shards", "1", "--replicas", "1", "--http-listen", web)...)
 	s.connect(secrets.Options(client.Options{Addresses: secure.addresses()}, secrets.Admin))
 	s.proxy.down.Store(true) // so the first URL fails
