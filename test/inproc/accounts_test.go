@@ -228,7 +228,7 @@ func (b *bookkeeper) report() {
 		b.send(pay, refund)
 		expect(balance{unchecked: 2})
 	case 5: // not even a request
-		b.post("/v1/transitions:batch", `{"transitions": [{"id": "a", "action": "pay", "event_time": "noon"}, {"id": "b", "action": "pay"}]}`)
+		b.post("/v1/transitions:batch", `{"transitions": [{"id": "a", "action": "pay", "event_time": "noon"}, {"id": "`+id+`", "action": "pay"}]}`)
 		b.post("/v1/transitions:stream", "{\"id\": \n")
 		b.post("/v1/namespaces/default/instances", `{"spec": "sale", "name": "a"}`)
 		expect(balance{unchecked: 4})
