@@ -6627,7 +6627,7 @@ func (x *Checked) GetWithdrawnInstances() uint64 {
 // BlindSpot is something that was not checked. It is neither a pass nor a deviation.
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
+	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
 	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "unsettled", "due", "log_ahead", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`

@@ -2455,8 +2455,12 @@ type RuleCounts struct {
 	// What a late step has taken back from passed and unchecked, and what another shard or version has counted.
 	PassedWithdrawn    uint64 `protobuf:"varint,8,opt,name=passed_withdrawn,json=passedWithdrawn,proto3" json:"passed_withdrawn,omitempty"`
 	UncheckedWithdrawn uint64 `protobuf:"varint,9,opt,name=unchecked_withdrawn,json=uncheckedWithdrawn,proto3" json:"unchecked_withdrawn,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For a rule that limits a sum, from feature level 10 on: whether amounts have had the sign with which they can reach the limit,
+	// and whether amounts have had the other sign.
+	TowardLimit   bool `protobuf:"varint,30,opt,name=toward_limit,json=towardLimit,proto3" json:"toward_limit,omitempty"`
+	AwayFromLimit bool `protobuf:"varint,31,opt,name=away_from_limit,json=awayFromLimit,proto3" json:"away_from_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RuleCounts) Reset() {
@@ -2550,6 +2554,20 @@ func (x *RuleCounts) GetUncheckedWithdrawn() uint64 {
 		return x.UncheckedWithdrawn
 	}
 	return 0
+}
+
+func (x *RuleCounts) GetTowardLimit() bool {
+	if x != nil {
+		return x.TowardLimit
+	}
+	return false
+}
+
+func (x *RuleCounts) GetAwayFromLimit() bool {
+	if x != nil {
+		return x.AwayFromLimit
+	}
+	return false
 }
 
 // SpecificationPart is one of several transition systems that run side by side. All
@@ -4290,7 +4308,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"transition\x18\x03 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
 	"transition\x12!\n" +
-	"\fbroken_rules\x18\x04 \x03(\tR\vbrokenRules\"\x86\x03\n" +
+	"\fbroken_rules\x18\x04 \x03(\tR\vbrokenRules\"\xd1\x03\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +
@@ -4301,7 +4319,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x13last_violation_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastViolationTime\x12J\n" +
 	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\x12)\n" +
 	"\x10passed_withdrawn\x18\b \x01(\x04R\x0fpassedWithdrawn\x12/\n" +
-	"\x13unchecked_withdrawn\x18\t \x01(\x04R\x12uncheckedWithdrawn\"\xb4\x01\n" +
+	"\x13unchecked_withdrawn\x18\t \x01(\x04R\x12uncheckedWithdrawn\x12!\n" +
+	"\ftoward_limit\x18\x1e \x01(\bR\vtowardLimit\x12&\n" +
+	"\x0faway_from_limit\x18\x1f \x01(\bR\rawayFromLimit\"\xb4\x01\n" +
 	"\x11SpecificationPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
