@@ -38,6 +38,7 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 		Withdrawn: a.GetWithdrawn() + b.GetWithdrawn(), Unchecked: a.GetUnchecked() + b.GetUnchecked(),
 		LastViolationTime: later(a.GetLastViolationTime(), b.GetLastViolationTime()), LastUncheckedTime: later(a.GetLastUncheckedTime(), b.GetLastUncheckedTime()),
 		PassedWithdrawn: a.GetPassedWithdrawn() + b.GetPassedWithdrawn(), UncheckedWithdrawn: a.GetUncheckedWithdrawn() + b.GetUncheckedWithdrawn(),
+		TowardLimit: a.GetTowardLimit() || b.GetTowardLimit(), AwayFromLimit: a.GetAwayFromLimit() || b.GetAwayFromLimit(),
 	}
 	if a != nil && b != nil { // a copy of one shard's counts stays as it is
 		sum.Passed, sum.PassedWithdrawn = debt.Net(sum.Passed, sum.PassedWithdrawn)

@@ -111,7 +111,11 @@ func (g group) blame() (blamed int, why *cause) {
 	lastBreaks := true
 	for i, row := range g.rows {
 		breaks := func(own, others bool) bool { return g.rule.holds(g.Step, g.before(i, own, others)) == truth(false) }
-		v := g.rule.holds(g.Step, g.before(i, true, true))
+		totals := g.before(i, true, true)
+		v := g.rule.holds(g.Step, totals)
+		if g.rule.selects(g.Step, totals) == truth(true) {
+			g.weigh(g.rule, totals)
+		}
 		asLast := v == truth(false) && breaks(true, false)
 		if asLast && breaks(false, true) && breaks(false, false) {
 			return i, nil

@@ -41,6 +41,8 @@ type rule struct {
 	index int
 	// perTypes has the type of each field of Per.
 	perTypes []typesv1.DataType
+	// limit is nil unless the rule limits a sum.
+	limit *limit
 }
 
 func (r *rule) bit() uint64 { return 1 << r.index }
@@ -65,6 +67,7 @@ func New(s *typesv1.Specification) *Set {
 	}
 	for i, m := range s.GetRules()[:min(len(s.GetRules()), spec.MaxRules)] {
 		r := &rule{Rule: m, program: load(m.GetProgram()), index: i}
+		r.limit = limitOf(r.code, m.Actions)
 		set.rules = append(set.rules, r)
 		for _, field := range m.Per {
 			r.perTypes = append(r.perTypes, set.types[field])
@@ -187,6 +190,8 @@ type Result struct {
 	Impossible bool
 	// Remarked has earlier findings that have got the field InGap.
 	Remarked []*typesv1.Finding
+	// Signs is about the amounts of the step, or of the rows of a past.
+	Signs Signs
 }
 
 // check is the work on one step.
@@ -197,6 +202,7 @@ type check struct {
 	findings []*typesv1.Finding
 	remarked []*typesv1.Finding
 	passed   uint64
+	signs    Signs
 	// wasUnchecked and impossible are those of the result.
 	wasUnchecked uint64
 	impossible   bool
@@ -220,7 +226,7 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 }
 
 func (c *check) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs}
 }
 
 // Clone returns a copy of a state that shares nothing with it.
@@ -325,6 +331,7 @@ func (c *check) trigger(r *rule, key string, totals []value) *cause {
 
 func (c *check) require(r *rule, key string, totals []value) *cause {
 	v := r.run(c.Step, totals)
+	c.weigh(r, totals)
 	switch v {
 	case truth(true):
 		c.passed |= r.bit()
