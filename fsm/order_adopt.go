@@ -252,6 +252,7 @@ func (a *adopter) countPassed() {
 	}
 	add(a.best, 1)
 	add(a.old, -1)
+	a.best.signs.AddTo(a.p.ruleCounts)
 	for i, c := range a.p.ruleCounts {
 		if more[i] > 0 {
 			c.Passed += uint64(more[i])

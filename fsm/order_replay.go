@@ -54,6 +54,7 @@ type replay struct {
 	findings []noted
 	// passed has an element for each step that has fulfilled rules, as in rules.Result.
 	passed []uint64
+	signs  rules.Signs
 	// impossible has the steps whose times cannot be true.
 	impossible []uint64
 }

@@ -53,7 +53,7 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 			fmt.Fprintf(c.output, "%s%s still held at the end of the tests: report the steps that WithAfter names\n", prefix, wording.Count(b.GetCount(), "step"))
 		case gap != "":
 			fmt.Fprintf(c.output, "%s%s: %s\n", prefix, gap, b.GetRule())
-		case fails:
+		case fails, b.GetKind() == triage.RuleCannotFail:
 			fmt.Fprintf(c.output, "%s%s\n", prefix, b.GetText())
 		}
 		if b.GetExample() != nil {
@@ -70,7 +70,7 @@ func (c *config) failsFor(kind string) bool {
 		return true
 	case triage.Learning: // compareModels checks these steps
 		return false
-	case triage.RuleNeverRan, triage.NoSteps: // tests outside this run may take the steps
+	case triage.RuleNeverRan, triage.RuleCannotFail, triage.NoSteps: // tests outside this run may take the steps
 		return c.failUnchecked && c.partial() == "" && c.part == "" && !c.merge
 	}
 	return c.failUnchecked

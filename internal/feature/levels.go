@@ -138,6 +138,8 @@ const (
 	// Proof: a finding is withdrawn only on proof, and a migration records its findings. Deadlines outlast a gap, and begin with an
 	// adoption. A missed step makes totals unknown, and an accepted state has the transition timeout.
 	Proof = 10
+	// Signs: the counts of a rule that limits a sum say which signs its amounts have had.
+	Signs = 10
 	// ReadAgain: what a second reading of a source finds counts once.
 	ReadAgain = 10
 	// SelectByDays: all nodes take days in the durations of the expressions that select instances.

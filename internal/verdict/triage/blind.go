@@ -19,6 +19,8 @@ import (
 const (
 	RuleUnchecked  = "rule_unchecked"
 	RuleNeverRan   = "rule_never_ran"
+	RuleCannotFail = "rule_cannot_fail"
+	RivalColumn    = "rival_column" // only in the check of a log
 	SourceBehind   = "source_behind"
 	SourceLost     = "source_lost"
 	ImpossibleTime = "impossible_time"
@@ -163,6 +165,8 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 				return b.Spec == c.Spec && b.Rule == r.GetName() && !f.hasEnded(b, req, resp.Checked)
 			})
 			switch counts := f.countsAsItStands(c.Spec, r); {
+			case cannotFail(counts):
+				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
 			case listed && counts.GetUnchecked() > 0:
 			case r.GetWhen() != "":
@@ -173,6 +177,11 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		}
 	}
 	list = append(list, unchecked...)
+	for _, b := range f.BlindSpots {
+		if b.Kind == RivalColumn {
+			list = append(list, b)
+		}
+	}
 	slices.SortStableFunc(list, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(a.Spec, b.Spec) })
 	return list
 }

@@ -77,6 +77,9 @@ var lives = map[string]life{
 	Learning:     {groupSpecification, ofCondition, "This line ends when the model is sealed."},
 	RuleNeverRan: {groupSpecification, ofCondition, "This line ends when a step passes or breaks the rule."},
 
+	RuleCannotFail: {groupSpecification, ofCondition, "This line ends when the rule changes, or an amount has the other sign."},
+	RivalColumn:    {groupSource, nil, "This line ends when an option names the column."},
+
 	Held:      {groupWait, ofCondition, "This line ends when the earlier steps arrive, or after the cause_timeout."},
 	Pending:   {groupWait, nil, "This line ends when the steps have their verdicts."},
 	Due:       {groupWait, nil, "This line ends when the deadlines are reported."},

@@ -162,6 +162,10 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " told with different data"
 		case RuleNeverRan:
 			clause = wording.Count(n, "rule") + " never ran"
+		case RuleCannotFail:
+			clause = wording.Count(n, "rule") + " cannot fail"
+		case RivalColumn:
+			clause = wording.Count(n, "other column") + " would change the result"
 		case SourceBehind:
 			clause = "a source not read" + since(of[kind]...)
 		case SourceLost:
