@@ -16,7 +16,7 @@ import (
 var (
 	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "clock_tolerance", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit", "description", "timeouts", "data", "rules"}
 	transitionFields = []string{"from", "action", "to"}
-	transitionKeys   = []string{"from", "action", "to", "in"}
+	transitionKeys   = []string{"from", "action", "to", "in", "description"}
 	errorFields      = []string{"deviation_still_equivalent", "deviation_not_equivalent", "coverage_gap", "transition_timeout", "rule"}
 )
 

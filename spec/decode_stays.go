@@ -32,6 +32,8 @@ func (p *parser) stay(n *yaml.Node) (s Stay, err error) {
 		switch v := target(value); {
 		case name == "action":
 			s.Actions, err = p.names(name, value, CheckAction)
+		case name == "description":
+			_, err = p.checked(name, value, checkLongText)
 		case name != "in":
 			err = p.fail(key, "a transition with in keeps the state, so it has no "+name, "write either from and to, or in")
 		case v.Kind != yaml.ScalarNode || v.Value != everyState:

@@ -78,6 +78,8 @@ func (p *parser) transition(n *yaml.Node) (t written, sources []string, err erro
 			t.Action, err = p.checked(name, value, CheckAction)
 		case "to":
 			t.To, err = p.checked(name, value, CheckState)
+		case "description": // for the readers of the file
+			_, err = p.checked(name, value, checkLongText)
 		}
 		return err
 	}

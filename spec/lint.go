@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -42,6 +43,7 @@ const maxCompared = 400
 func (s *Specification) Lint() []Finding {
 	l := &linter{s: s}
 	l.timeouts()
+	l.severalActions()
 	if len(s.Parts) > 0 {
 		l.pruning()
 		l.parts()
@@ -237,5 +239,21 @@ func (l *linter) spaces() {
 		if strings.TrimSpace(v) != v {
 			l.add(Warning, "SURROUNDING_SPACE", fmt.Sprintf("the name %s begins or ends with a space", quote(v)), "remove the space, since names are compared byte by byte")
 		}
+	}
+}
+
+// listOfWords matches "refund, note" and "refund or note".
+var listOfWords = regexp.MustCompile(`^[^\s,]+((, ?| or )[^\s,]+)+$`)
+
+// severalActions finds the labels of diagrams that list actions. A comma may also be part of a name.
+func (l *linter) severalActions() {
+	for _, action := range l.s.actions() {
+		severity := Note
+		if strings.Contains(action, " | ") {
+			severity = Warning
+		} else if !strings.Contains(action, "|") && !listOfWords.MatchString(action) {
+			continue
+		}
+		l.add(severity, "SEVERAL_ACTIONS", fmt.Sprintf("the label %s is one action", quote(action)), "for several actions, write one transition or arrow for each")
 	}
 }
