@@ -76,6 +76,7 @@ func literalOf(e ast.Expr) ref.Val {
 // prepare finds the fields of the expression, and a way around the interpreter.
 func (x *Expr) prepare(root ast.Expr, want Result) {
 	x.paths = pathsOf(root)
+	x.parsed = parsedFieldsOf(root)
 	var asked []string
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		if f := fieldOf(e); f != nil {

@@ -48,8 +48,9 @@ type Expr struct {
 	tree    *ast.AST
 	program cel.Program
 	// needs has the fields that it reads without asking for them with has.
-	needs []*field
-	paths [][]string
+	needs  []*field
+	parsed []parsedField
+	paths  [][]string
 	// At most one of field, constant, pieces and test is set, if the interpreter can be spared.
 	field    *field
 	constant *string
@@ -85,7 +86,7 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(append(mixedNumbers(),
 		cel.Variable(variable, cel.MapType(cel.StringType, cel.DynType)),
 		cel.OptionalTypes(), ext.Strings(), cel.CrossTypeNumericComparisons(true), cel.DefaultUTCTimeZone(true),
-		cel.ParserExpressionSizeLimit(MaxBytes), celduration.Option(),
+		cel.ParserExpressionSizeLimit(MaxBytes), celduration.Option(), parsing(),
 		cel.ASTValidators(cel.ValidateDurationLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateRegexLiterals()))...)
 })
 
@@ -266,6 +267,11 @@ func (x *Expr) missing(r *Record) error {
 	for _, f := range x.needs {
 		if r.JSON.Get(f.path).Kind() <= jsonrecords.Null {
 			return f.missing
+		}
+	}
+	for _, f := range x.parsed {
+		if f.isMissingIn(r) {
+			return f.missing()
 		}
 	}
 	return nil

@@ -118,3 +118,22 @@ func TestReleasedCursorAndPositions(t *testing.T) {
 		}
 	})
 }
+
+func TestStopBetweenAdjoiningObjects(t *testing.T) {
+	const text = `{"n":0}{"n":1}{"n":2}` + "\n" + `{"n":3}{"n":4}`
+	for cut := 1; cut < len(text); cut += 2 {
+		inWorld(t, func(w *world) {
+			for _, part := range []string{text[:cut], text[cut:]} {
+				w.raw(part)
+				w.restart()
+				w.pass(1500 * time.Millisecond)
+				w.stop()
+			}
+			followed := numbersOf(w.records)
+			must(w, read(w.Context(), Config{File: w.config.File, StateDir: w.config.StateDir}, w.options, w.store))
+			if again := numbersOf(w.records); followed != "01234" || again != followed || len(w.bad) > 0 {
+				w.Errorf("stopped after %d bytes: got %s, then %s, and %q", cut, followed, again, w.bad)
+			}
+		})
+	}
+}

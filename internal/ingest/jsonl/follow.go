@@ -211,6 +211,7 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 	f.done.Store(t.offset)
 	base, prefix, known := t.offset, t.path+":", max(t.reported, after.BadLine)
 	options := f.recordOptions()
+	options.AfterRecord = t.hasCursor
 	if options.LinesOnly = true; !t.over {
 		options.Partials = &f.partials
 	}

@@ -1,6 +1,8 @@
 package jsonl
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"log/slog"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -8,12 +10,16 @@ import (
 )
 
 // positions gives the lines of an input their positions, as they stand in the input: each piece of a container's line has one.
-// Lines with a prefix are counted apart. Earlier releases took them for bad lines, and the positions that they gave the others
+// Lines with a prefix or several records are counted apart. Earlier releases took them for bad lines, and the positions that they gave the others
 // must stay the same.
-type positions struct{ plain, prefixed identities }
+type positions struct {
+	plain, prefixed identities
+	// namesEvents gives each record a hash of its text as the id of its event.
+	namesEvents bool
+}
 
 func newPositions(dir string, log *slog.Logger) *positions {
-	return &positions{identities{dir: dir, log: log}, identities{dir: dir, log: log, kind: "prefixed"}}
+	return &positions{plain: identities{dir: dir, log: log}, prefixed: identities{dir: dir, log: log, kind: "prefixed"}}
 }
 
 // record takes the next line of the input, and returns what there is for the sink.
@@ -24,6 +30,10 @@ func (p *positions) record(line jsonrecords.Record, bad *jsonrecords.Error, at s
 	}
 	if bad != nil {
 		return source.Record{Err: bad.Err, Place: at}, true
+	}
+	if p.namesEvents {
+		sum := sha256.Sum256([]byte(r.JSON))
+		r.EventID = hex.EncodeToString(sum[:16])
 	}
 	return r, r.JSON != ""
 }

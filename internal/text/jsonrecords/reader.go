@@ -1,6 +1,6 @@
 // Package jsonrecords reads JSON objects from JSON Lines or from a JSON array, in bounded
 // memory and with the place of each. Records stay text, so their numbers stay exact.
-// It takes off what Docker, Kubernetes, Compose and Lambda put around the lines of a program.
+// It takes off what Docker, Kubernetes, Compose, Lambda and shippers put around the lines of a program.
 package jsonrecords
 
 import (
@@ -28,6 +28,8 @@ type Options struct {
 	// array if it begins with "[{" or "[]", and a sequence of indented objects, as jq
 	// writes them, if its first line is "{".
 	LinesOnly bool
+	// AfterRecord says that the input begins right behind a record, in the line of that record.
+	AfterRecord bool
 	// KeepDocker leaves a record of Docker its field log, and lets its fields hide those of the program.
 	KeepDocker bool
 	// Partials is for an input that goes on in another: its end does not end the partial lines of a container.
@@ -43,7 +45,7 @@ type Record struct {
 	Inner Value
 	// Text is what the input has at Offset. Of records that cannot be read, only those of Docker have it.
 	Text string
-	// Prefixed says that the line does not begin with Text, or Text not with JSON.
+	// Prefixed says that the line has more than Text, or that Text does not begin with JSON.
 	Prefixed bool
 	// Line is where it begins, from 1. A line that came in pieces has the place of the last.
 	Line int
@@ -92,12 +94,18 @@ type Reader struct {
 	partials       *Partials
 	// afterZeros is the offset behind the last zero byte that was passed over.
 	afterZeros int64
+	// sharedLine is the last line that has proved to have several records.
+	sharedLine int
 }
 
 // NewReader returns a reader of in.
 func NewReader(in io.Reader, o Options) *Reader {
 	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
-	return &Reader{in: bufio.NewReaderSize(in, 64<<10), options: o, line: 1, partials: cmp.Or(o.Partials, new(Partials)), afterZeros: -1}
+	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), options: o, line: 1, partials: cmp.Or(o.Partials, new(Partials)), afterZeros: -1}
+	if o.AfterRecord {
+		r.sharedLine = 1
+	}
+	return r
 }
 
 // Offset returns how many bytes have been used.
@@ -131,7 +139,8 @@ func (r *Reader) Next() (Record, error) {
 	r.lastLine = rec.Line
 	r.record = r.record[:0]
 	if r.next == line {
-		r.failed = r.readLine()
+		r.failed = r.readInLine()
+		rec.Prefixed = rec.Prefixed || r.sharedLine == rec.Line
 	} else {
 		r.failed = r.readValue()
 	}

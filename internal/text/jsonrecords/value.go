@@ -108,6 +108,9 @@ type Path struct{ keys []string }
 // PathOf returns the path of the keys, which may contain any character.
 func PathOf(keys ...string) Path { return Path{slices.Clone(keys)} }
 
+// String returns the keys with dots between them.
+func (p Path) String() string { return strings.Join(p.keys, ".") }
+
 // Get returns the value at the path, which may be absent. An object that may have equal keys must be Resolved first.
 func (v Value) Get(p Path) Value {
 	text := string(v)

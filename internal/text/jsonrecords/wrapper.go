@@ -75,9 +75,12 @@ func criLine(line string) (w wrapped, ok bool) {
 	return wrapped{text: text, fields: Value(`{"stream":"` + stream + `","time":"` + at + `"}`), stderr: stream == "stderr", partial: tag == "P"}, true
 }
 
-// prefixedLine recognises a line with the prefixes of Kubernetes, Compose or Lambda.
+// prefixedLine recognises a line with the prefixes of Kubernetes, Compose, Lambda or a shipper.
 func prefixedLine(line string) (w wrapped, ok bool) {
 	if w, ok = criLine(line); ok {
+		return w, true
+	}
+	if w, ok = shippedLine(line); ok {
 		return w, true
 	}
 	w = wrapped{text: line, fields: "{}"}
@@ -93,8 +96,8 @@ func prefixedLine(line string) (w wrapped, ok bool) {
 	return w, w.platform || len(w.text) < len(line)
 }
 
-// HasPrefixedLines reports whether the first bytes of a text are those of JSON Lines behind the prefixes of Kubernetes, Compose or
-// Lambda.
+// HasPrefixedLines reports whether the first bytes of a text are those of JSON Lines behind the prefixes of Kubernetes, Compose,
+// Lambda or a shipper.
 func HasPrefixedLines(head string) bool {
 	first := true
 	for line := range strings.Lines(head) {

@@ -1,0 +1,91 @@
+package jsonrecords
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+var (
+	// fluentBitPrefix is that of Fluent Bit's output file: tag: [time, {...}].
+	fluentBitPrefix = regexp.MustCompile(`^(\S+): \[([1-9]\d*(?:\.\d+)?), \{`)
+	// fluentdPrefix is that of Fluentd's outputs file and s3, with tabs, or of its output stdout.
+	fluentdPrefix = regexp.MustCompile(`^(\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z| ?[+-][\d:]+)?)(?:\t(\S+)\t| (\S+): )\{`)
+	// lokiPrefix is that of logcli: the time, and the labels in which the streams differ.
+	lokiPrefix = regexp.MustCompile(`^` + timeText + ` \{(?:\w+="(?:[^"\\]|\\.)*"(?:, )?)*\} +\{`)
+)
+
+// shippedLine recognises an object behind the prefix of Fluent Bit, Fluentd or Loki.
+func shippedLine(line string) (w wrapped, ok bool) {
+	behind := func(prefix string) string { return line[len(prefix)-len("{"):] }
+	if found := fluentBitPrefix.FindStringSubmatch(line); found != nil {
+		text := strings.TrimSuffix(strings.TrimRight(behind(found[0]), space), "]")
+		return wrapped{text: text, fields: Value("{}").With("tag", quoted(found[1])).With("time", Value(found[2]))}, true
+	}
+	if found := fluentdPrefix.FindStringSubmatch(line); found != nil {
+		return wrapped{text: behind(found[0]), fields: Value("{}").With("tag", quoted(found[2]+found[3])).With("time", quoted(found[1]))}, true
+	}
+	if found := lokiPrefix.FindStringSubmatch(line); found != nil {
+		return wrapped{text: behind(found[0]), fields: Value("{}").With("time", quoted(found[1]))}, true
+	}
+	return w, false
+}
+
+// lineFields are the fields in which shippers and log services keep the line of a program.
+var lineFields = []Path{
+	PathOf("message"),                        // Vector, Logstash, Filebeat, Fluentd, CloudWatch
+	PathOf("log"),                            // Fluent Bit
+	PathOf("line"),                           // Loki
+	PathOf("MESSAGE"),                        // journald
+	PathOf("textPayload"),                    // Google Cloud Logging
+	PathOf("_raw"), PathOf("result", "_raw"), // Splunk
+	PathOf("_source", "message"), PathOf("_source", "log"), // Elasticsearch
+}
+
+// LineField returns the field in which a shipper has kept an object as text.
+func (v Value) LineField() (_ Path, ok bool) {
+	if strings.IndexByte(string(v), '\\') < 0 { // the quotes of such an object are escaped
+		return Path{}, false
+	}
+	for _, path := range lineFields {
+		if v.Get(path).HoldsObject() {
+			return path, true
+		}
+	}
+	return Path{}, false
+}
+
+// HoldsObject reports whether v is a string with the text of an object, which may be cut off.
+func (v Value) HoldsObject() bool { return beginsObject(v.programLine()) }
+
+// programLine returns the text of a string. A shipper that reads the files of containers leaves their wrappers in it, which are taken off.
+func (v Value) programLine() string {
+	if v.Kind() != String {
+		return ""
+	}
+	text := v.Text()
+	if w, ok := criLine(text); ok {
+		return w.text
+	}
+	if strings.HasPrefix(text, `{"log":`) {
+		record, _ := Parse(text) // what is not JSON is no record of Docker
+		if w, ok := dockerLine(record); ok {
+			return w.text
+		}
+	}
+	return text
+}
+
+// Unpacked returns the object that a record has as text in a field, and the record with the fields of that object added. Both must be
+// Resolved, which lets the added fields win. If the field has something else, inner is absent and whole is v.
+func (v Value) Unpacked(field Path) (whole, inner Value, err error) {
+	text := v.Get(field).programLine()
+	if !beginsObject(text) {
+		return v, "", nil
+	}
+	inner, err = Parse(text)
+	if err != nil {
+		return v, "", fmt.Errorf("in the field %q, %w", field, err)
+	}
+	return merged(v, inner), inner, nil
+}
