@@ -29,11 +29,11 @@ func joinKey(parts []string) string {
 // key returns the identifier of the case of a row.
 func (s *tableSource) key(row []string) string {
 	if len(s.moreCase) == 0 {
-		return s.cell(row, s.caseAt)
+		return s.name(row, s.caseAt)
 	}
 	s.parts = s.parts[:0]
 	for _, at := range s.caseColumns {
-		s.parts = append(s.parts, s.cell(row, at))
+		s.parts = append(s.parts, s.name(row, at))
 	}
 	return joinKey(s.parts)
 }
@@ -42,7 +42,7 @@ func (s *tableSource) key(row []string) string {
 func (s *tableSource) exactKey(row []string, line int) (string, error) {
 	s.parts = s.parts[:0]
 	for i, at := range s.caseColumns {
-		part, err := s.checkCase(s.header[at], s.cell(row, at), line)
+		part, err := s.checkCase(s.header[at], s.name(row, at), line)
 		if err != nil {
 			return "", err
 		}

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"hash/maphash"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -32,7 +33,7 @@ func clean(cell string) string {
 	}
 	switch cell[0] {
 	case '#', '\\', '(', '<', '[', 'n', 'N':
-		if missing[strings.ToLower(cell)] {
+		if missing[strings.ToLower(cell)] && !likeMissing[cell] {
 			return ""
 		}
 	}
@@ -50,8 +51,11 @@ func isInvisible(r rune) bool {
 var missing = words(`null (null) <null> [null] \n nan nat <na> #n/a #n/a! #ref! #value! #name? #num! #null! #div/0! #spill! #calc! #error!
 	#nv #bezug! #wert! #zahl! #valeur! #nombre! #nom? #¡ref! #¡valor! #¿nombre? #¡num! #¡div/0! #n/d #rif! #valore! #nome?`)
 
+// likeMissing has names and codes that differ from NaN and NaT only in their capitals.
+var likeMissing = words("NAN Nan NAT Nat nat Null")
+
 // missingTimes has what stands for a missing time, and may be a name in other columns.
-var missingTimes = words("none n/a n.a. n.a n/v nil tbd open offen - -- – — ? unknown infinity -infinity <nil> undefined (empty)")
+var missingTimes = words("na nan nat null none n/a n.a. n.a n/v nil tbd open offen - -- – — ? unknown infinity -infinity <nil> undefined (empty)")
 
 // isDash reports whether a value is what log services show for a missing one. Unlike those of missing, it may be meant in
 // columns with text.
@@ -67,7 +71,7 @@ func isDash(value string) bool {
 func isNobody(value string) bool { return isDash(value) || value == "[]" || value == "{}" }
 
 // mayBeMissing has what some programs write for a missing value, and others for a name.
-var mayBeMissing = words("none n/a na nil undefined unknown")
+var mayBeMissing = words("null none n/a na nil undefined unknown")
 
 // cleanTime returns the value of a cell with a time.
 func cleanTime(cell string) string {
@@ -122,6 +126,31 @@ func (p *padding) see(cell, value string, n int, known bool) bool {
 // cell returns the value of a field of a record, or "" if the record ends before it.
 func (s *tableSource) cell(row []string, at int) string { return clean(raw(row, at)) }
 
+// name is cell for a case or an activity, which may be called null.
+func (s *tableSource) name(row []string, at int) string {
+	value := s.cell(row, at)
+	mayBeNull := value == "" && s.nullIsName && at != s.stateAt
+	if mayBeNull && tidy(raw(row, at)) == "null" {
+		return "null"
+	}
+	return value
+}
+
+// hasNullValues reports whether the word null stands in several columns, or in one that has neither cases nor activities.
+func (s *tableSource) hasNullValues(rows [][]string) bool {
+	columns := 0
+	for at := range s.header {
+		if !slices.ContainsFunc(rows, func(row []string) bool { return raw(row, at) == "null" }) {
+			continue
+		}
+		columns++
+		if at != s.activityAt && !slices.Contains(s.caseColumns, at) {
+			return true
+		}
+	}
+	return columns > 1
+}
+
 // raw returns a field of a record as it is written, or "" if the record ends before it.
 func raw(row []string, at int) string {
 	if at < 0 || at >= len(row) {
@@ -133,7 +162,7 @@ func raw(row []string, at int) string {
 // activity returns the activity of a record. If several columns make it up, their values are joined by a
 // plus sign, as in other tools.
 func (s *tableSource) activity(row []string) string {
-	activity := s.cell(row, s.activityAt)
+	activity := s.name(row, s.activityAt)
 	if len(s.more) == 0 {
 		return activity
 	}

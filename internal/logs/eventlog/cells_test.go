@@ -34,7 +34,7 @@ func TestCells(t *testing.T) {
 // What stands for no value, or for several, is no case.
 func TestCellsRefused(t *testing.T) {
 	for cell, want := range map[string]string{
-		"NULL": "l.csv:2: case is empty", "#N/A": "l.csv:2: case is empty", "\u00a0": "l.csv:2: case is empty", "(null)": "l.csv:2: case is empty",
+		"NULL": `l.csv:2: case is "NULL", which stands for a missing value`, "#N/A": `l.csv:2: case is "#N/A"`, "\u00a0": "l.csv:2: case is empty", "(null)": `l.csv:2: case is "(null)"`,
 		"4.50001E+11": `l.csv:2: case: "4.50001E+11" may stand for several cases; a spreadsheet has rounded`,
 		`"4,5E+11"`:   `"4,5E+11" may stand for several cases`,
 		"########":    "too narrow",
@@ -45,7 +45,7 @@ func TestCellsRefused(t *testing.T) {
 		}
 	}
 	_, err := read("case,activity,time\n1,NULL,2026-03-02\n", "l.csv", Options{})
-	if err == nil || !strings.HasPrefix(err.Error(), "l.csv:2: cannot be an action") {
+	if err == nil || !strings.HasPrefix(err.Error(), `l.csv:2: activity is "NULL"`) {
 		t.Errorf("an activity NULL: %v", err)
 	}
 }

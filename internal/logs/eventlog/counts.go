@@ -44,6 +44,7 @@ const (
 	NoActivity   Reason = "no_activity"
 	Bad          Reason = "bad"       // Options.SkipBadLines
 	Misplaced    Reason = "misplaced" // an event of XES that is not where it belongs
+	Duplicate    Reason = "duplicate" // Options.SkipDuplicates
 	ByWhere      Reason = "where"
 	ByLifecycle  Reason = "lifecycle"
 	NotSelected  Reason = "not_selected" // its case is not
@@ -52,7 +53,7 @@ const (
 // reasonTexts follow a number.
 var reasonTexts = map[Reason]string{
 	Header: "of the header", Empty: "empty", Continuation: "continuing a field", Remark: "of totals or remarks",
-	NoCase: "without a case", NoActivity: "without an activity", Bad: "unreadable", Misplaced: "misplaced",
+	NoCase: "without a case", NoActivity: "without an activity", Bad: "unreadable", Misplaced: "misplaced", Duplicate: "left out by --skip-duplicates",
 	ByWhere: "left out by --where", ByLifecycle: "left out by --lifecycle", NotSelected: "of cases that were not selected",
 }
 

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -73,7 +74,7 @@ func (e *MissingColumnError) Error() string {
 		have += ", and it may be " + quoted(e.Maybe)
 	}
 	use := "the " + e.Role
-	if e.Role == "from-state" || e.Role == "where" || e.Role == "meta" || e.Role == "data" {
+	if slices.Contains([]string{"from-state", "zone-column", "where", "meta", "data"}, e.Role) {
 		use = "--" + e.Role
 	}
 	missing := fmt.Sprintf("no column %q for %s", e.Column, use)

@@ -8,7 +8,7 @@
 //
 // XES is streamed: a log of up to 100,000 events is read whole before the first case is returned, and
 // a larger one in parts of that size. In a table, the rows of a case may be anywhere, so the whole
-// file is always read first. That takes about 36 bytes of memory for each event, and the distinct names.
+// file is always read first. That takes about 44 bytes of memory for each event, and the distinct names.
 package eventlog
 
 import (
@@ -59,6 +59,10 @@ type Case struct {
 	Meta map[string]string
 	// Events may be empty: XES allows traces without events, and a case may have only a Begin.
 	Events []Event
+	// Rivals has what the columns of Log.KeepRivals say about the events.
+	Rivals []RivalValues
+	// FormerIDs has the ids under which an earlier release may have stored the case; see the function FormerIDs.
+	FormerIDs []string
 }
 
 // Begin is how a case began: the event with the activity spec.Initialisation. Case.Events
@@ -136,7 +140,9 @@ type Options struct {
 	Escapes bool
 	// SkipBadLines passes over records of CSV with a wrong number of fields, and records of JSON that cannot be read.
 	SkipBadLines bool
-	Columns      Columns
+	// SkipDuplicates passes over the rows of a table that are equal to an earlier one in every field.
+	SkipDuplicates bool
+	Columns        Columns
 	// MoreCase names columns whose values belong to the identifier of the case too, after a plus sign.
 	MoreCase []string
 	// Sheet is the name or the number of the sheet, from 1, if the log is a workbook. Empty means the first
@@ -146,6 +152,8 @@ type Options struct {
 	MoreActivity []string
 	// ClockColumn is the column of the time of day, if Columns.Timestamp has dates only.
 	ClockColumn string
+	// ZoneColumn has the zone of the times in each row of a table, or is NoColumn. Empty finds it by its name, unless TimeZone is set.
+	ZoneColumn string
 	// TimeFormat says how the timestamps are written; nil detects it.
 	TimeFormat *TimeFormat
 	// TimeZone is the zone of timestamps that name none; nil is UTC.
@@ -205,8 +213,8 @@ type Log struct {
 	// fields has a reader for each declared field that is no text.
 	fields map[string]*FieldReader
 	values *Values
-	// literal has the text fields whose placeholders rules take for values.
-	literal []string
+	// texts has the other declared fields.
+	texts map[string]Field
 	// allFields is set by ReadAllFields.
 	allFields bool
 	span      span
@@ -309,7 +317,7 @@ func (l *Log) caseID(line int, column, id string) (string, error) {
 func (l *Log) begin(line int, cols Columns, id, state string, t time.Time, before *Begin) (*Begin, error) {
 	if before != nil {
 		return nil, l.fail(line, nil, fmt.Sprintf("the case %q begins twice, first in line %d", id, before.Line),
-			"an instance begins only once: give each beginning its own case")
+			"an instance begins only once: give each beginning its own case, or pass over identical lines with --skip-duplicates")
 	}
 	if cols.State == "" {
 		state = "" // without a column of states, state is only the activity

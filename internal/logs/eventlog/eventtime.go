@@ -14,6 +14,7 @@ type eventTimes struct {
 	// compact means that a number has been a date. Then none does.
 	counts, compact bool
 	wall            wallClock
+	wallZone        *time.Location
 }
 
 // eventSubject names the timestamps in notes.
@@ -54,8 +55,9 @@ func (v *Values) EventTime(text string) (time.Time, error) {
 		v.say(eventSubject, zeroNote, text)
 		return time.Time{}, nil
 	}
-	if v.noteZone(eventSubject, text, m, form); v.TimeZone != nil && m.isLocal(form) {
-		at = v.onTheWall(at, text, m.at(form, nil))
+	v.noteZone(eventSubject, text, m, form)
+	if zone, shown := m.onWall(form, v.TimeZone); zone != nil {
+		at = v.onTheWall(at, text, shown, zone)
 	}
 	e.last, e.compact = at, e.compact || form == excelDays || can == dates && len(text) <= len("20260302090500000") && countDigits(text) == len(text)
 	return inRange(at, text)
@@ -63,14 +65,18 @@ func (v *Values) EventTime(text string) (time.Time, error) {
 
 // onTheWall places a local time around a change of the clocks. shown is what the clock shows. Of a time that occurs twice, the
 // second is meant if the stream would otherwise go back.
-func (v *Values) onTheWall(at time.Time, text string, shown time.Time) time.Time {
+func (v *Values) onTheWall(at time.Time, text string, shown time.Time, zone *time.Location) time.Time {
 	// disorder is how far the events of a stream may be out of order, in seconds.
 	const disorder = 60
 	e := &v.events
-	sec, later := e.wall.again(at.Unix(), v.TimeZone)
+	if zone != e.wallZone {
+		e.wall = wallClock{}
+		e.wallZone = zone
+	}
+	sec, later := e.wall.again(at.Unix(), zone)
 	if later == 0 {
 		if shown.Unix() != sec+e.wall.offset {
-			v.say(eventSubject, "clocks in %s skip %q when summer time begins: is the zone the right one?", v.TimeZone, text)
+			v.say(eventSubject, "clocks in %s skip %q when summer time begins: is the zone the right one?", zone, text)
 		}
 		return at
 	}

@@ -186,7 +186,8 @@ func TestNamesOfZones(t *testing.T) {
 		{"2026-07-06 09:05:00 America/Denver", "America/Denver", "2026-07-06T15:05:00Z"},
 		{"2026-03-02 09:05 CST", "", "say where it is with --time-zone"},
 		{"2026-03-02 09:05 CST", "Europe/Berlin", "--time-zone Europe/Berlin has none of that name"},
-		{"2026-03-02 09:05 America/Denver", "", "needs --time-zone America/Denver"},
+		{"2026-03-02 09:05 America/Denver", "", "2026-03-02T16:05:00Z"},
+		{"2026-03-02 09:05 America/Nowhere", "", "America/Nowhere is not known"},
 		{"2026-03-02 09:05 +0100 and more", "", "is not a timestamp"},
 	} {
 		var p timeParser

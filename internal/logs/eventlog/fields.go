@@ -24,12 +24,12 @@ type Field struct {
 // It also has their values written as rules read them. Call it before Cases.
 func (l *Log) Declare(fields []Field) {
 	l.fields = map[string]*FieldReader{}
+	l.texts = map[string]Field{}
 	for _, f := range fields {
 		if r := l.values.Field(f.Name, f.Type); !r.IsText() {
 			l.fields[f.Name] = r
-		}
-		if slices.ContainsFunc(f.Literals, isPlaceholder) {
-			l.literal = append(l.literal, f.Name)
+		} else {
+			l.texts[f.Name] = f
 		}
 		given := func(m Meta) bool { return m.Name() == f.Name }
 		if f.OfEvent && !slices.ContainsFunc(l.opts.Data, given) {

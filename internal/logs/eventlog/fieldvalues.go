@@ -22,17 +22,24 @@ type fieldColumn struct {
 func (s *tableSource) findFields() {
 	l := s.log
 	l.values.cells = s.times
+	var names []int
 	add := func(named []Meta, at []int) {
 		for i, m := range named {
 			if r := l.fields[m.Name()]; r != nil {
 				s.fields = append(s.fields, fieldColumn{FieldReader: r, at: at[i]})
-			} else if !slices.Contains(l.literal, m.Name()) {
+			}
+			text, isText := l.texts[m.Name()]
+			if isText {
+				names = append(names, at[i])
+			}
+			if l.allFields || isText && !slices.ContainsFunc(text.Literals, isPlaceholder) {
 				s.texts = append(s.texts, textColumn{field: m.Name(), at: at[i]})
 			}
 		}
 	}
 	add(l.opts.Data, s.dataAt)
 	add(l.opts.Meta, s.metaAt)
+	s.readAsNames(names...)
 	if sheet, ok := s.table.(*sheetTable); ok {
 		for _, f := range s.fields {
 			f.inDays = showsClock(sheet.book, sheet.scan.styles[f.at])

@@ -74,6 +74,9 @@ func repeats(rows [][]string, at int) bool {
 
 // advice says what may be wrong with a table that lacks a column, or nothing.
 func (s *tableSource) advice(role string) string {
+	if at := slices.IndexFunc(s.header[:min(len(s.header), maxStateColumns)], s.hasNewValues); role == "activity" && at >= 0 {
+		return fmt.Sprintf("if the rows are changes of a state, give --state %q", s.header[at])
+	}
 	if s.json != nil {
 		if s.json.wrapped == "" {
 			return ""
@@ -82,6 +85,11 @@ func (s *tableSource) advice(role string) string {
 	}
 	if len(s.header) == 1 {
 		return "if the line has several columns, name the character between them with --delimiter"
+	}
+	for _, row := range s.sampleEvents() {
+		if at := slices.IndexFunc(row, jsonLine.MatchString); at >= 0 {
+			return fmt.Sprintf("%q has JSON: if that has the events, export the log as JSON", raw(s.header, at))
+		}
 	}
 	for _, cell := range s.header {
 		if _, can, _ := scanTime(cell); can != 0 {
@@ -196,7 +204,9 @@ func (s *tableSource) guessColumns(rows [][]string) {
 	if c.Activity == "" && column(s.header, DefaultActivity) < 0 {
 		g.guessActivity()
 	}
-	if state := orDefault(s.cols.State, s.cols.Activity); c.FromState == "" && (s.cols.State != "" || soundsLikeState(state) && len(o.MoreActivity) == 0) {
+	state := orDefault(s.cols.State, s.cols.Activity)
+	activityIsState := len(o.MoreActivity) == 0 && (soundsLikeState(state) || s.hasNewValues(state))
+	if c.FromState == "" && (s.cols.State != "" || activityIsState) {
 		if at := s.oldStateOf(state); !slices.Contains(g.taken, at) {
 			g.take("old state", &s.cols.FromState, at)
 		}
@@ -229,10 +239,10 @@ func (g *guesser) take(what string, name *string, at int) {
 }
 
 func (g *guesser) guessCase() {
-	at, candidates := g.guess(usual.cases, g.taken)
+	at, candidates := g.guessOwn(usual.cases, g.taken)
 	if at < 0 && len(candidates) == 0 {
 		// The number of a row never repeats, and that of a case does.
-		if candidates = mayBeCase(g.header, g.taken); len(candidates) == 1 && repeats(g.rows, column(g.header, candidates[0])) {
+		if candidates = mayBeCase(g.header, slices.Concat(g.taken, g.wrapperColumns())); len(candidates) == 1 && repeats(g.rows, column(g.header, candidates[0])) {
 			at = column(g.header, candidates[0])
 		}
 	}
@@ -247,7 +257,7 @@ func (g *guesser) guessActivity() {
 	if g.cols.State != "" && (g.given.FromState != "" || g.oldStateOf(g.cols.State) >= 0) {
 		groups = groups[:len(groups)-1] // a third column of states has no activities
 	}
-	at, candidates := g.guess(groups, g.taken)
+	at, candidates := g.guessOwn(groups, g.taken)
 	none := at < 0 && len(candidates) == 0
 	if g.cols.State == "" {
 		// A pair does not take the place of a column that has a usual name of the activity.

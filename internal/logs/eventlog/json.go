@@ -46,8 +46,12 @@ type jsonTable struct {
 	// wrapped is the path of a list of objects in the first record.
 	wrapped string
 	cells   []string
-	// inContainer is set if some of the first records had a wrapper, and ownTime if a program wrote a field time.
-	inContainer, ownTime bool
+	// own has the paths that the program wrote, in those of the first records that have a wrapper.
+	own map[string]bool
+	// packed is the field that has the events as text, or nil.
+	packed *jsonrecords.Path
+	// naming has the columns whose numbers are names.
+	naming []int
 	// withNumbers has the columns in which a number had three decimals.
 	withNumbers map[int]bool
 }
@@ -66,7 +70,7 @@ func (g *gapReader) Read(p []byte) (int, error) {
 func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 	l.counts.Unit = "record"
 	psql := &psqlWatch{r: in}
-	t := &jsonTable{log: l, psql: psql, in: &gapReader{countingReader{r: psql}}, columns: make(map[string]int)}
+	t := &jsonTable{log: l, psql: psql, in: &gapReader{countingReader{r: psql}}, columns: make(map[string]int), own: map[string]bool{}}
 	t.r = jsonrecords.NewReader(t.in, jsonrecords.Options{MaxBytes: maxToken})
 	s := emptyTableSource(l, t)
 	s.json = t
@@ -79,7 +83,17 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 			return nil, err
 		}
 		first, size = append(first, r), size+len(r.Value)
-		t.inContainer, t.ownTime = t.inContainer || r.Inner != "", t.ownTime || r.Inner.Get(jsonrecords.PathOf(wrapperTime)) != ""
+	}
+	first, err := s.unpackFirst(first)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range first {
+		for path := range r.Inner.Leaves() {
+			if len(path) <= maxJSONPath && len(t.own) < maxJSONColumns {
+				t.own[string(path)] = true
+			}
+		}
 		for path, value := range r.Value.Leaves() {
 			if len(path) > maxJSONPath {
 				continue
@@ -87,7 +101,7 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 			if _, known := t.columns[string(path)]; !known && len(s.header) < maxJSONColumns {
 				s.addColumn(string(path))
 			}
-			if len(first) == 1 && t.wrapped == "" && value.Kind() == jsonrecords.Array && strings.HasPrefix(strings.TrimSpace(string(value[1:])), "{") {
+			if i == 0 && t.wrapped == "" && value.Kind() == jsonrecords.Array && strings.HasPrefix(strings.TrimSpace(string(value[1:])), "{") {
 				t.wrapped = string(path)
 			}
 		}
@@ -97,22 +111,9 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 	}
 	t.sampled, s.headerLine = len(s.header), first[0].Line
 	for _, r := range first {
-		s.sample = append(s.sample, sampleRow{record: record{cells: t.cellsOf(r, make([]string, len(s.header))), line: r.Line}, json: r.Value})
+		s.sample = append(s.sample, sampleRow{record: t.recordOf(r, make([]string, len(s.header)))})
 	}
 	return s, s.locate()
-}
-
-// wrapperTime is the column with the time at which a container runtime took a line.
-const wrapperTime = "time"
-
-// guessOwnTimes is guessTimes, which takes the time of a wrapper only if the program has none.
-func (s *tableSource) guessOwnTimes(rows [][]string, taken []int) (date, clock int, candidates []string) {
-	if t := s.json; t != nil && t.inContainer && !t.ownTime {
-		if date, clock, candidates = s.guessTimes(rows, append(slices.Clip(taken), slices.Index(s.header, wrapperTime))); date >= 0 || len(candidates) > 0 {
-			return date, clock, candidates
-		}
-	}
-	return s.guessTimes(rows, taken)
 }
 
 // addColumn adds a column for a path of JSON, and returns its position.
@@ -137,7 +138,7 @@ func (s *tableSource) expect(role, path string) int {
 		t.expected[at] = role
 	}
 	for i, r := range s.sample { // they may have had more columns than were kept
-		s.sample[i].cells = t.cellsOf(jsonrecords.Record{Value: r.json, Line: r.line}, make([]string, len(s.header)))
+		s.sample[i].cells = t.cellsOf(r.json, make([]string, len(s.header)))
 	}
 	return at
 }
@@ -160,9 +161,13 @@ func (t *jsonTable) read() (jsonrecords.Record, error) {
 		if err == nil && r.Value == "" {
 			continue
 		} else if err == nil {
-			l.counts.Read++
 			t.in.n, r.Value = 0, r.Value.Resolved()
-			return r, nil
+			cutOff := t.unpack(&r)
+			if cutOff == nil {
+				l.counts.Read++
+				return r, nil
+			}
+			err = cutOff
 		}
 		var bad *jsonrecords.Error
 		switch {
@@ -170,16 +175,26 @@ func (t *jsonTable) read() (jsonrecords.Record, error) {
 			return r, io.EOF
 		case !errors.As(err, &bad):
 			return r, l.fail(r.Line, err, "cannot be read", "")
-		case bad.Fatal || !l.opts.SkipBadLines:
-			return r, l.fail(bad.Line, bad.Err, "cannot be read", t.hint(bad))
 		}
 		l.counts.Read++
-		l.counts.pass(Bad, 1, r.Line)
-		l.noteBad(r.Line)
-		if hint := t.psql.hint(); hint != "" {
-			l.notes.say("events may be missing, since %s", hint)
+		if err := t.passBad(bad); err != nil {
+			return r, err
 		}
 	}
+}
+
+// passBad passes over a record that cannot be read, or returns the error about it.
+func (t *jsonTable) passBad(bad *jsonrecords.Error) error {
+	l := t.log
+	if bad.Fatal || !l.opts.SkipBadLines {
+		return l.fail(bad.Line, bad.Err, "cannot be read", t.hint(bad))
+	}
+	l.counts.pass(Bad, 1, bad.Line)
+	l.noteBad(bad.Line)
+	if hint := t.psql.hint(); hint != "" {
+		l.notes.say("events may be missing, since %s", hint)
+	}
+	return nil
 }
 
 // hint says how to get past a record that cannot be read.
@@ -187,7 +202,7 @@ func (t *jsonTable) hint(bad *jsonrecords.Error) string {
 	switch {
 	case t.psql.hint() != "":
 		return t.psql.hint()
-	case t.log.counts.Read == 0 && t.r.Offset() > maxToken:
+	case t.log.counts.Read == 1 && t.r.Offset() > maxToken:
 		return "a record is one event; if the events are a list within it, jq takes them out, as in: jq -c '.events[]'"
 	case bad.Fatal:
 		return ""
@@ -201,12 +216,45 @@ func (t *jsonTable) next() (record, error) {
 		return record{}, err
 	}
 	clear(t.cells)
-	return record{cells: t.cellsOf(r, t.cells), line: r.Line}, nil
+	return t.recordOf(r, t.cells), nil
+}
+
+func (t *jsonTable) recordOf(r jsonrecords.Record, cells []string) record {
+	return record{cells: t.cellsOf(r.Value, cells), line: r.Line, json: r.Value, text: string(cmp.Or(r.Inner, r.Value))}
+}
+
+// valueAt returns what a record of JSON has for a column. It is absent in other formats.
+func (s *tableSource) valueAt(r record, at int) jsonrecords.Value {
+	name := s.header[at]
+	if value := r.json.Get(dotted(name)); value != "" || !strings.Contains(name, ".") {
+		return value
+	}
+	return r.json.Get(jsonrecords.PathOf(name))
+}
+
+func dotted(path string) jsonrecords.Path { return jsonrecords.PathOf(strings.Split(path, ".")...) }
+
+// nestedState returns an error if the state in a record is an object. Without that record, its case would seem to deviate.
+func (s *tableSource) nestedState(r record) error {
+	at := s.stateAt
+	if at < 0 {
+		at = s.activityAt
+	}
+	if s.json == nil || raw(r.cells, at) != "" {
+		return nil
+	}
+	value := s.valueAt(r, at)
+	if value.Kind() != jsonrecords.Object || at != s.stateAt && !soundsLikeState(s.header[at]) {
+		return nil
+	}
+	const flatten = `jq -c '(.%s | objects) |= ([paths(scalars) as $p | $p + [getpath($p)] | join(".")] | join("+"))'`
+	return s.log.fail(r.line, nil, fmt.Sprintf("%s is the object %.60s, and a state must be a text or a number", s.header[at], value),
+		fmt.Sprintf("this writes a nested state as outer.inner: "+flatten, s.header[at]))
 }
 
 // cellsOf puts the values of a record into cells, which are empty.
-func (t *jsonTable) cellsOf(r jsonrecords.Record, cells []string) []string {
-	for path, value := range r.Value.Leaves() {
+func (t *jsonTable) cellsOf(record jsonrecords.Value, cells []string) []string {
+	for path, value := range record.Leaves() {
 		if len(path) > maxJSONPath {
 			continue
 		}
@@ -218,9 +266,12 @@ func (t *jsonTable) cellsOf(r jsonrecords.Record, cells []string) []string {
 			delete(t.expected, at)
 		}
 		if cells[at] != "" { // by a key with dots, and by nested objects, which count
-			value = cmp.Or(r.Value.Get(jsonrecords.PathOf(strings.Split(string(path), ".")...)), value)
+			value = cmp.Or(record.Get(dotted(string(path))), value)
 		}
 		if cells[at] = value.Text(); value.Kind() == jsonrecords.Number {
+			if slices.Contains(t.naming, at) {
+				cells[at] = PlainNumber(cells[at])
+			}
 			cells[at] = sheetNumber(cells[at])
 			t.seeNumber(at, cells[at])
 		}

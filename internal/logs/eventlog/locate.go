@@ -36,6 +36,8 @@ func (s *tableSource) locate() error {
 	if err != nil {
 		return err
 	}
+	s.readAsNames(append([]int{sequenceAt}, s.caseColumns...)...)
+	s.nullIsName = !s.hasNullValues(rows)
 	s.headerKey, s.headerActivity = s.key(s.header), s.activity(s.header)
 	rows = slices.DeleteFunc(rows, func(row []string) bool {
 		id, activity := s.key(row), s.activity(row)
@@ -53,6 +55,9 @@ func (s *tableSource) locate() error {
 	s.rivals = s.findRivals(rows)
 	if s.guessed != "" {
 		l.notes.say("%s", s.guessed)
+	}
+	if err := s.findZones(rows); err != nil {
+		return err
 	}
 	s.findOtherCases(rows)
 	s.noteUnreadTimes(rows)
@@ -135,6 +140,9 @@ func (s *tableSource) unread() (columns []int) {
 	used := slices.Concat([]int{s.activityAt, s.timeAt, s.clockAt, s.stateAt, s.fromAt}, s.caseColumns, s.more)
 	if s.cols.Sequence != "" {
 		used = append(used, column(s.header, s.cols.Sequence))
+	}
+	if s.zones != nil {
+		used = append(used, s.zones.at)
 	}
 	for at := range s.header {
 		if !slices.Contains(used, at) {

@@ -48,9 +48,10 @@ const (
 	kindMask   = 3 << 30
 
 	// zoneShift is where the zone begins in clock: the minutes east of Greenwich plus zoneBase, or 0 if the
-	// text names no zone.
-	zoneShift = 48
-	zoneBase  = 24*60 + 1
+	// text names no zone. From firstNamed on, it is the number of a zone such as America/Chicago.
+	zoneShift  = 48
+	zoneBase   = 24*60 + 1
+	firstNamed = 2 * zoneBase
 )
 
 func packDate(kind uint32, year, a, b int) uint32 {
@@ -92,7 +93,9 @@ func (m moment) in(form forms, zone *time.Location) (sec int64, nsec uint32) {
 		year, month, day = n/1_000_000, n/10_000%100, n/100%100
 		clock = uint64(n%100) * uint64(time.Hour)
 	}
-	if east := int64(m.clock >> zoneShift); east != 0 && m.date&kindMask != kindNumber {
+	if named := m.namedZone(); named != nil {
+		zone = named
+	} else if east := int64(m.clock >> zoneShift); east != 0 && m.date&kindMask != kindNumber {
 		sec = unixDay(year, month, day)*86400 + int64(clock/1e9) - (east-zoneBase)*60
 		return sec, uint32(clock % 1e9)
 	}

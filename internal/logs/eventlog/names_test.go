@@ -37,11 +37,11 @@ func TestDoubledRows(t *testing.T) {
 		name, text string
 		want       string
 	}{
-		{"an export that was appended to itself", head + once + once, "3 of 6 events " + doubled + " (first in line 5)"},
-		{"a join of tables", head + "1,order,2026-03-02 09:05\n1,pay,2026-03-02 09:05\n1,order,2026-03-02 09:05\n1,pay,2026-03-02 09:05\n", "2 of 4 events " + doubled},
+		{"an export that was appended to itself", head + once + once, "3 events are identical"},
+		{"a join of tables", "case,activity,time,item\n1,order,2026-03-02 09:05,a\n1,pay,2026-03-02 09:05,a\n1,order,2026-03-02 09:05,b\n1,pay,2026-03-02 09:05,b\n", "2 of 4 events " + doubled + " (first in line 4)"},
 		{"none", head + once, ""},
 		{"one call too many on a day", head + days, ""},
-		{"days, each twice", head + days + days, "6 of 10 events " + doubled},
+		{"days, each twice", head + days + days, "6 events are identical"},
 		{"starts and ends", "case,activity,time,lifecycle\n1,a,2026-03-02 09:05,start\n1,a,2026-03-02 09:05,complete\n", ""},
 		{"no times", "case,activity\n1,a\n1,a\n", ""},
 	} {

@@ -84,6 +84,9 @@ func (l *Log) open(r io.Reader) error {
 		if l.opts.Columns.Sequence != "" {
 			return l.fail(0, nil, "is XES, which has the events of each trace in their order", "leave out --sequence")
 		}
+		if l.opts.SkipDuplicates || l.opts.ZoneColumn != "" {
+			return l.fail(0, nil, "is XES, which has no rows", "leave out --skip-duplicates and --zone-column")
+		}
 		l.src = newXES(l, br)
 		return nil
 	case JSON:

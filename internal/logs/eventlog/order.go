@@ -99,24 +99,31 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 
 // settleTimes settles the times of all events. twice gets those whose local time occurs twice.
 func (s *tableSource) settleTimes(form forms, twice *repeatedHour) {
-	var wall wallClock
-	zone := s.log.opts.TimeZone
+	walls := map[*time.Location]*wallClock{}
+	var zones []*time.Location
 	for i := range s.events.n {
 		e := s.events.at(i)
-		shown, isLocal := int64(0), zone != nil && e.isLocal(form)
-		if isLocal {
-			shown, _ = e.in(form, nil)
+		zone, shown := e.onWall(form, s.log.opts.TimeZone)
+		e.settle(form, s.log.opts.TimeZone)
+		if zone == nil {
+			continue
 		}
-		if e.settle(form, zone); isLocal {
-			if first, later := wall.again(int64(e.clock), zone); later > 0 {
-				e.clock = uint64(first)
-				twice.add(i, later, int(e.line))
-			} else if shown != int64(e.clock)+wall.offset {
-				wall.skipped.add(int(e.line))
-			}
+		wall := walls[zone]
+		if wall == nil {
+			wall = &wallClock{}
+			walls[zone] = wall
+			zones = append(zones, zone)
+		}
+		if first, later := wall.again(int64(e.clock), zone); later > 0 {
+			e.clock = uint64(first)
+			twice.add(i, later, int(e.line))
+		} else if shown.Unix() != int64(e.clock)+wall.offset {
+			wall.skipped.add(int(e.line))
 		}
 	}
-	wall.note(&s.log.notes, zone)
+	for _, zone := range zones {
+		walls[zone].note(&s.log.notes, zone)
+	}
 }
 
 // findDirection finds out whether the file runs backwards: within the cases, events are earlier than the one above them,
@@ -182,6 +189,10 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 	if c.extra != nil {
 		more = *c.extra
 	}
+	order := s.siftDuplicates(b.of(n))
+	if len(order) > 0 {
+		s.readFieldsInZoneOf(order[0])
+	}
 	meta, err := s.log.meta(int(c.line), s.metaOf(&more))
 	if err != nil {
 		return Case{}, err
@@ -194,8 +205,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			}
 		}
 	}
-	order := b.of(n)
-	out := Case{ID: c.id, Begin: more.begin, Meta: meta, Events: make([]Event, len(order))}
+	out := Case{ID: c.id, FormerIDs: more.formerIDs, Rivals: s.kept.valuesOf(n, order), Begin: more.begin, Meta: meta, Events: make([]Event, len(order))}
 	for i, at := range order {
 		e := s.events.at(at)
 		if i > 0 && e.activity == s.events.at(order[i-1]).activity {
@@ -210,6 +220,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			out.Events[i].From = s.names.oldStateName(*s.from.at(at))
 		}
 		if len(s.dataAt) > 0 {
+			s.readFieldsInZoneOf(at)
 			if out.Events[i].Data, err = s.log.converted(s.dataOf(at), int(e.line)); err != nil {
 				return Case{}, err
 			}
@@ -241,7 +252,7 @@ func (s *tableSource) noteRepeated(read int) {
 	if s.times.clocks == 0 {
 		share = 3
 	}
-	if n := s.repeated.n; n > 0 && n*share >= read && !s.life.both {
+	if n := s.repeated.n; n > s.duplicates && n*share >= read && !s.life.both {
 		s.log.notes.say("%d of %d events have the case, activity and time of another one (first in line %d): rows may be doubled, for example by a join of tables, and each counts as an event",
 			n, read, s.repeated.line)
 	}

@@ -47,7 +47,7 @@ func TestEscapes(t *testing.T) {
 		{"a quote", remarks(",", `"a \"b\", c"`, `"\\"`, `"d""e"`), escapes, all, ""},
 		{"a quote, without the option", remarks(",", `"a \"b\", c"`, "", ""), Options{}, refused, "--escapes"},
 		{"names of PostgreSQL", "order_id\tevent\nshop\\\\1\ta\\tb\n", Options{Escapes: true, Quotes: QuotesNone}, "shop\\1: a b\n", ""},
-		{"a missing value", "order_id\tevent\n\\N\ta\n", escapes, refused, "order_id is empty"},
+		{"a missing value", "order_id\tevent\n\\N\ta\n", escapes, refused, `order_id is "\\N", which stands for a missing value`},
 		{"lines without an end", "order_id,event\n1," + strings.Repeat("x\\\n", maxToken), escapes, refused, "longer than"},
 		{"bad lines", remarks(",", "", "a,b", "") + "1,close\n", Options{SkipBadLines: true}, "1: order ship\n", "2 lines cannot be read and were passed over (first in line 3)"},
 	})

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"fmt"
 	"hash/maphash"
+	"slices"
 )
 
 // rival is a column with times. A log may have several, such as created_at, which is the same in all rows of a
@@ -13,6 +14,10 @@ type rival struct {
 	first []uint64
 	// varies means that a case has several values.
 	varies bool
+	// unlike means that only one of this and the chosen column has plain numbers.
+	unlike bool
+	// ofEvents means that its name and its first values allow it to be the time of the events.
+	ofEvents bool
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -26,8 +31,10 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 	out := []rival{{at: s.timeAt}}
 	numbers := s.kindsOf(rows, s.timeAt).numbers > 0
 	for _, at := range s.unread() {
-		if k := s.kindsOf(rows, at); k.dates > 0 && k.clocks+k.others == 0 && k.numbers > 0 == numbers && (!numbers || s.soundsLikeTime(at)) {
-			out = append(out, rival{at: at})
+		k := s.kindsOf(rows, at)
+		hasTimes := k.dates > 0 && k.clocks+k.others == 0
+		if hasTimes && (k.numbers == 0 || s.soundsLikeTime(at)) {
+			out = append(out, rival{at: at, unlike: k.numbers > 0 != numbers, ofEvents: 2*k.dates > len(rows) && s.mayBeEventTime(rows, at)})
 		}
 	}
 	if len(out) == 1 {
@@ -36,8 +43,20 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 	return out
 }
 
-// compareRivals notes which columns have several values in the case n. It ends the comparison once the chosen
-// column has. chosen is its value in the row.
+// plannedTimes has words in the names of times at which something is yet to happen.
+var plannedTimes = words("due deadline expires expiry expiration exp until planned scheduled expected estimated eta next promised available")
+
+func (s *tableSource) mayBeEventTime(rows [][]string, at int) bool {
+	isPlanned := func(at int) bool {
+		return slices.ContainsFunc(nameWords(s.header[at]), func(word string) bool { return plannedTimes[word] })
+	}
+	isCoarser := hasDays(rows, at) && s.refines(rows, s.timeAt, at)
+	wrapper := s.wrapperColumns()
+	isArrival := slices.Contains(wrapper, at) && !slices.Contains(wrapper, s.timeAt) && s.soundsLikeTime(s.timeAt)
+	return isPlanned(s.timeAt) || !(isPlanned(at) || isCoarser || isArrival)
+}
+
+// compareRivals notes which columns have several values in the case n. chosen is the time of the row.
 func (s *tableSource) compareRivals(row []string, n int, chosen string) {
 	for i := range s.rivals {
 		r := &s.rivals[i]
@@ -58,16 +77,13 @@ func (s *tableSource) compareRivals(row []string, n int, chosen string) {
 			r.varies, r.first = true, nil
 		}
 	}
-	if len(s.rivals) > 0 && s.rivals[0].varies {
-		s.rivals = nil
-	}
 }
 
 // checkRivals returns an error if the chosen column has one time for each case, and another column has several.
 func (s *tableSource) checkRivals() error {
 	var names []string
 	for _, r := range s.rivals {
-		if r.varies {
+		if r.varies && !r.unlike && !s.rivals[0].varies {
 			names = append(names, s.header[r.at])
 		}
 	}

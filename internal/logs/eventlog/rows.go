@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/spec"
 )
 
@@ -17,9 +18,12 @@ func (s *tableSource) add(r record) error {
 			return err
 		}
 	}
+	if err := s.takeZone(r); err != nil {
+		return err
+	}
 	id, activity := s.key(row), s.activity(row)
 	n, known := s.byCase[id]
-	why, err := s.sift(row, line, id, activity, known)
+	why, err := s.sift(r, id, activity, known)
 	if err != nil {
 		return err
 	}
@@ -36,19 +40,20 @@ func (s *tableSource) add(r record) error {
 	}
 	s.idle = 0
 	if !known {
-		if n, known, err = s.findCase(row, line); err != nil {
+		if n, known, err = s.findCase(r); err != nil {
 			return err
 		}
 	}
 	if len(s.moreCase) == 0 && s.paddedCases.see(raw(row, s.caseAt), id, n, known) {
 		s.log.notes.count("cases that differ only in blanks were read as one", "", line)
 	}
-	return s.addEvent(row, line, n, activity)
+	return s.addEvent(r, n, activity)
 }
 
 // sift returns why a row is no event, or nothing if it is one. known means that an earlier row has its case.
-func (s *tableSource) sift(row []string, line int, id, activity string, known bool) (Reason, error) {
+func (s *tableSource) sift(r record, id, activity string, known bool) (Reason, error) {
 	l := s.log
+	row, line := r.cells, r.line
 	if s.json == nil && (len(row) != len(s.header) || id == "" || activity == "") {
 		if why, err := s.irregular(row, line, id, activity); why != "" || err != nil {
 			return why, err
@@ -66,22 +71,37 @@ func (s *tableSource) sift(row []string, line int, id, activity string, known bo
 	}
 	if !known {
 		for _, at := range s.caseColumns {
-			if value := s.cell(row, at); value == "" && s.json == nil {
-				return "", l.fail(line, nil, s.header[at]+" is empty", hintNoCase+"; "+passHint(s.header[at]))
+			if value := s.name(row, at); value == "" && s.json == nil {
+				return "", l.fail(line, nil, s.describeEmpty(row, at), hintNoCase+"; "+passHint(s.header[at]))
 			} else if value == "" || isNobody(value) {
-				s.noteLacking(at, value, line)
+				s.noteLacking(r, at)
 				return NoCase, nil
 			}
 		}
 	}
-	switch {
+	switch nested := s.nestedState(r); {
+	case nested != nil && l.opts.SkipBadLines:
+		l.noteBad(line)
+		return Bad, nil
+	case nested != nil:
+		return "", nested
+	case activity == "" && s.json == nil && tidy(raw(row, s.activityAt)) != "":
+		return "", l.fail(line, nil, s.describeEmpty(row, s.activityAt), passHint(s.cols.Activity))
 	case activity == "" && s.json == nil:
 		return "", l.fail(line, spec.CheckAction(s.cols.Activity, ""), "cannot be an action", passHint(s.cols.Activity))
 	case activity == "" || isDash(activity):
-		s.noteLacking(s.activityAt, activity, line)
+		s.noteLacking(r, s.activityAt)
 		return NoActivity, nil
 	}
 	return "", nil
+}
+
+// describeEmpty says that a cell has no value, and what it has instead.
+func (s *tableSource) describeEmpty(row []string, at int) string {
+	if text := tidy(raw(row, at)); text != "" {
+		return fmt.Sprintf("%s is %q, which stands for a missing value", s.header[at], text)
+	}
+	return s.header[at] + " is empty"
 }
 
 // passHint says how to pass over the rows in which a column is empty.
@@ -90,27 +110,31 @@ func passHint(column string) string {
 }
 
 // noteLacking tells about a row that has nothing in a column, or a text that stands for nothing.
-func (s *tableSource) noteLacking(at int, value string, line int) {
+func (s *tableSource) noteLacking(r record, at int) {
+	value := tidy(raw(r.cells, at))
+	key := lack{at: at, empty: value == "", object: s.valueAt(r, at).Kind() == jsonrecords.Object}
 	if s.lacking == nil {
 		s.lacking = make(map[lack][2]string)
 	}
-	texts, ok := s.lacking[lack{at, value == ""}]
+	texts, ok := s.lacking[key]
 	if !ok {
 		what := "no " + strconv.Quote(s.header[at])
-		if value != "" {
+		if key.object {
+			what = fmt.Sprintf("an object for %q, and no text or number", s.header[at])
+		} else if value != "" {
 			what = fmt.Sprintf("%q for %q, which stands for a missing value", value, s.header[at])
 		}
 		unit := s.log.counts.Unit
 		texts = [2]string{"1 " + unit + " was passed over: it has " + what, "%d " + unit + "s were passed over: they have " + strings.ReplaceAll(what, "%", "%%")}
-		s.lacking[lack{at, value == ""}] = texts
+		s.lacking[key] = texts
 	}
-	s.log.notes.count(texts[0], texts[1], line)
+	s.log.notes.count(texts[0], texts[1], r.line)
 }
 
-// lack is a column in which rows have no value: its cell is empty, or has a text that stands for nothing.
+// lack is a column in which rows have no value: its cell is empty, or has an object or a text that stands for nothing.
 type lack struct {
-	at    int
-	empty bool
+	at            int
+	empty, object bool
 }
 
 // irregular returns why a record is passed over that lacks fields, its case or its activity. It returns nothing if the
@@ -157,7 +181,8 @@ func (s *tableSource) lastNeeded() int {
 }
 
 // addEvent adds the event of a row to the n-th case.
-func (s *tableSource) addEvent(row []string, line, n int, activity string) error {
+func (s *tableSource) addEvent(r record, n int, activity string) error {
+	row, line := r.cells, r.line
 	l, c := s.log, &s.cases[n]
 	if c.events >= maxCaseEvents {
 		return l.fail(line, nil, fmt.Sprintf("the case %q has more than %d events", s.key(row), maxCaseEvents), "if these are the events of many cases, name another column with --case")
@@ -167,6 +192,9 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 	}
 	text := s.timestamp(row)
 	s.compareRivals(row, n, text)
+	if err := s.keepRivals(r, n, activity == spec.Initialisation); err != nil {
+		return err
+	}
 	s.seeFields(row, line, c.id != "")
 	at, err := s.times.read(text, line)
 	e := tableEvent{moment: at, line: uint32(line), of: uint32(n)}
@@ -191,7 +219,12 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 	}
 	if activity == spec.Initialisation {
 		more := c.more()
+		if l.opts.SkipDuplicates && more.begin != nil && more.beginSum == r.sum() {
+			s.countDuplicate(line)
+			return nil
+		}
 		more.beginAt = at
+		more.beginSum = r.sum()
 		s.aside.see(&s.times, text)
 		more.begin, err = l.begin(line, s.cols, s.key(row), strings.Clone(state), time.Time{}, more.begin)
 		return err
@@ -204,6 +237,7 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 		s.aside.see(&s.times, text)
 		return nil
 	}
+	s.sums.set(s.events.n, r.sum())
 	for i := range s.texts {
 		s.texts[i].see(row, &e)
 	}

@@ -42,6 +42,7 @@ func (a *asideTimes) see(c *timeColumn, text string) {
 	if c.since1904 && can == excelDays {
 		m.clock += 1462 * pow10(int(m.date>>8&0xff))
 	}
+	m = m.withZone(c.rowZone, can)
 	add := func(to *span, form forms) {
 		if t := m.at(form, c.zone); t.Year() <= 9999 && !isEndOfTime(t.Unix()) && !isZeroTime(t.Unix()) {
 			to.see(t)

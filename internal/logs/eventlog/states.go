@@ -10,8 +10,9 @@ import (
 
 // markedPairs are the words that tell the column of the old state from that of the new one. With barePairs, the new one has none.
 var (
-	markedPairs = [][2]string{
-		{"from", "to"}, {"old", "new"}, {"before", "after"}, {"source", "target"}, {"src", "dst"}, {"alter", "neuer"}, {"alt", "neu"},
+	markedPairs = append([][2]string{{"source", "target"}, {"src", "dst"}}, changePairs...)
+	changePairs = [][2]string{
+		{"from", "to"}, {"old", "new"}, {"before", "after"}, {"alter", "neuer"}, {"alt", "neu"},
 		{"previous", "new"}, {"previous", "next"}, {"previous", "current"}, {"prev", "new"}, {"prev", "next"}, {"prior", "new"},
 	}
 	barePairs = [][2]string{{"from"}, {"old"}, {"before"}, {"previous"}, {"prev"}, {"prior"}}
@@ -66,6 +67,12 @@ func (s *tableSource) oldStateOf(to string) int {
 		return -1
 	}
 	return at
+}
+
+// hasNewValues reports whether a column has the values after a change, as toString has beside fromString. A source and a target may
+// be anything.
+func (s *tableSource) hasNewValues(name string) bool {
+	return slices.ContainsFunc(s.header, func(from string) bool { return isPair(changePairs, from, name) })
 }
 
 func mayBeOldState(from, to string) bool {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // table is a CSV file, the sheet of a workbook, or JSON. It counts what it reads in Log.counts, and what it does not return.
@@ -22,6 +24,9 @@ type record struct {
 	cells []string
 	// line is where it begins, and more how many further lines it has in a CSV file.
 	line, more int
+	// json is the record from which the cells come, if it is one of JSON. text is the part of it that the program wrote.
+	json jsonrecords.Value
+	text string
 }
 
 // delimiters lists the delimiters that detect tries, in this order.
@@ -152,16 +157,17 @@ func (s *tableSource) wrongFields(line, n int) error {
 func findHeader(rows [][]string, wanted []string) (header, found, most int) {
 	for i, row := range rows {
 		n, cells := 0, 0
+		dated := i > 0 && slices.ContainsFunc(row, isDated)
 		for _, name := range wanted {
 			if column(row, name) >= 0 {
 				n++
 			}
 		}
-		for _, cell := range row {
+		for at, cell := range row {
 			if strings.TrimSpace(cell) != "" {
 				cells++
 			}
-			if isUsual(cell) {
+			if isUsual(cell) && !isValue(rows, i, at, dated) {
 				cells += maxColumns
 			}
 		}
@@ -170,6 +176,19 @@ func findHeader(rows [][]string, wanted []string) (header, found, most int) {
 		}
 	}
 	return header, found, most
+}
+
+// isDated reports whether a cell has a date that is no plain number.
+func isDated(cell string) bool {
+	m, can, _ := scanTime(cell)
+	return can != 0 && m.date&kindMask != kindNumber
+}
+
+// isValue reports whether a cell with a usual name belongs to an event, as "status" does in a history of fields. Its row is dated, or
+// a different row beside it has the same cell.
+func isValue(rows [][]string, i, at int, dated bool) bool {
+	repeats := func(other []string) bool { return raw(other, at) == rows[i][at] && !slices.Equal(other, rows[i]) }
+	return dated || i > 0 && slices.ContainsFunc(rows[i-1:min(i+2, len(rows))], repeats)
 }
 
 // column returns the position of a column in the header, or -1. Blanks around the names, line breaks and the case of

@@ -12,9 +12,11 @@ type tableCase struct {
 }
 
 type caseExtra struct {
-	begin   *Begin
-	beginAt moment
-	meta    []string // values of the columns metaAt; nil while there is none
+	begin     *Begin
+	beginAt   moment
+	beginSum  uint64
+	formerIDs []string
+	meta      []string // values of the columns metaAt; nil while there is none
 	// placeholders is like meta, for the placeholders that came before any value.
 	placeholders []string
 }
@@ -55,8 +57,9 @@ func (c *tableCase) addMeta(record []string, at []int) (stored int) {
 
 // findCase finds the case of a row whose identifier is written in this way for the first time, or begins it. known reports
 // whether an earlier row has the case.
-func (s *tableSource) findCase(row []string, line int) (n int, known bool, err error) {
+func (s *tableSource) findCase(r record) (n int, known bool, err error) {
 	l := s.log
+	row, line := r.cells, r.line
 	id, err := s.exactKey(row, line)
 	if err != nil {
 		return 0, false, err
@@ -82,5 +85,9 @@ func (s *tableSource) findCase(row []string, line int) (n int, known bool, err e
 	}
 	s.byCase[id] = n
 	s.cases = append(s.cases, tableCase{id: full, line: uint32(line)})
-	return n, false, nil
+	if ids := s.formerIDs(r); ids != nil {
+		s.cases[n].more().formerIDs = ids
+		err = l.spend(caseBytes, line)
+	}
+	return n, false, err
 }

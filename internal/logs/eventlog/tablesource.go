@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
@@ -39,6 +38,12 @@ type tableSource struct {
 	aside      asideTimes
 	// rivals are the other columns that could have the times. The first one is the chosen column.
 	rivals []rival
+	// kept are the rivals whose values the cases get.
+	kept keptRivals
+	// zones is nil unless a column has the zones of the times.
+	zones *zoneColumn
+	// nullIsName means that the first rows do not use the word null for empty cells.
+	nullIsName bool
 	// These are the positions of the columns in a record, or -1. more has those of Options.MoreActivity, and moreCase those
 	// of Options.MoreCase. caseColumns is caseAt and moreCase.
 	caseAt, activityAt, timeAt, clockAt, stateAt, fromAt int
@@ -76,6 +81,9 @@ type tableSource struct {
 	inOrder bool
 	// repeated are events with the case, activity and time of another one.
 	repeated tallied
+	// sums has a hash of the row of each of events. duplicates counts the events that are kept although another has the same hash.
+	sums       pages[uint64]
+	duplicates int
 	// idle is how many rows without an event came last.
 	idle int
 	// joined is the activity of the last row, if several columns make it up.
@@ -86,9 +94,7 @@ type tableSource struct {
 
 type sampleRow struct {
 	record
-	// json is the record from which the cells come, if it is one of JSON.
-	json jsonrecords.Value
-	err  error
+	err error
 }
 
 // emptyTableSource returns a source that has read nothing of its table.
@@ -243,6 +249,7 @@ func (s *tableSource) run(yield func(Case) bool) error {
 		return err
 	}
 	s.arrange(order)
+	s.settleRivals()
 	for i := range s.cases {
 		c := s.cases[i]
 		s.cases[i] = tableCase{}
@@ -259,5 +266,6 @@ func (s *tableSource) run(yield func(Case) bool) error {
 		}
 	}
 	s.events, s.data = pages[tableEvent]{n: s.events.n}, pages[rules.Data]{} // the caller may have much left to do
+	s.sums = pages[uint64]{}
 	return nil
 }

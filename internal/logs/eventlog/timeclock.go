@@ -160,13 +160,14 @@ func (p *scanner) zone() bool {
 			p.i = len(p.s)
 			return true
 		}
-		start := p.i
+		if strings.Contains(p.s[p.i:], "/") && zoneName.MatchString(p.s[p.i:]) {
+			return p.namedZone(p.s[p.i:])
+		}
 		name := strings.ToUpper(p.word())
 		if east, known := zones[name]; known {
 			p.east = uint64(east + zoneBase)
-		} else if p.name = name; p.peek() == '/' {
-			p.trouble = "the time zone " + p.s[start:] + " needs --time-zone " + p.s[start:]
-			return false
+		} else {
+			p.name = name
 		}
 	}
 	if c := p.peek(); c == '+' || c == '-' || strings.HasPrefix(p.s[p.i:], "−") {
@@ -181,6 +182,9 @@ func (p *scanner) zone() bool {
 	if c := p.peek(); c == '(' || c == '[' {
 		// The name only explains the zone before it, as in +01:00[Europe/Berlin].
 		end := strings.IndexByte(p.s[p.i:], map[byte]byte{'(': ')', '[': ']'}[c])
+		if p.east == 0 && p.name == "" && p.i+end == len(p.s)-1 {
+			return p.namedZone(p.s[p.i+1 : p.i+end])
+		}
 		if end < 0 || p.east == 0 {
 			return false
 		}

@@ -15,6 +15,8 @@ type timeColumn struct {
 	// format reads the texts if the user gave it; zone is that of texts that name none.
 	format *TimeFormat
 	zone   *time.Location
+	// rowZone is the zone that another column gives the present row, as a moment has it, or 0. It counts before zone.
+	rowZone uint16
 	// isBook means that the column is in a workbook. There, the number of a day is a date, however the sheet shows it.
 	// since1904 means that these numbers count from 1904, as in workbooks of an old Mac.
 	isBook, since1904 bool
@@ -104,13 +106,13 @@ func (c *timeColumn) formsOf(text string) (m moment, can forms, err error) {
 		// A certain date may stand among numbers. Others may not: a spreadsheet makes numbers of 2/3/2026 alone.
 		can |= excelDays
 	}
-	return m, can, nil
+	return m.withZone(c.rowZone, can), can, nil
 }
 
 // written returns a number with all of its digits, also if the last ones are not known. Other texts stay as they are.
 func (c *timeColumn) written(text string) string {
-	if c.isTyped && strings.Contains(text, "E+") {
-		text, _ = plainNumber(text)
+	if c.isTyped && hasExponent(text) {
+		text = wholeDigits(text)
 	}
 	return text
 }

@@ -88,7 +88,7 @@ func (r *FieldReader) Read(text string, isNumber bool) (string, error) {
 		return text, nil
 	}
 	text = clean(text)
-	if text == "" || isPlaceholder(text) {
+	if text == "" || isPlaceholder(text) || strings.EqualFold(text, "nan") {
 		return "", nil
 	}
 	switch r.kind {
@@ -140,6 +140,9 @@ func MayMean(kind typesv1.DataType, text, value string) bool {
 	if value == "" && isPlaceholder(text) {
 		return true
 	}
+	if kind == typesv1.DataType_DATA_TYPE_TEXT && value == PlainNumber(text) {
+		return true
+	}
 	for _, mark := range []quantity.Mark{quantity.Point, quantity.Comma} {
 		r := NewValues(Notation{DecimalMark: mark}).Field("", kind)
 		r.inDays = true
@@ -148,14 +151,6 @@ func MayMean(kind typesv1.DataType, text, value string) bool {
 		}
 	}
 	return false
-}
-
-// PlainNumber returns a number of JSON as it names a case or a state: 1001 for 1001.0 and for 1.001E3.
-func PlainNumber(text string) string {
-	if plain := sheetNumber(text); !strings.Contains(plain, "E") {
-		return plain
-	}
-	return text
 }
 
 // ParseZone reads the name of a zone, or an offset.

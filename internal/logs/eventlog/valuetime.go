@@ -99,13 +99,3 @@ func (v *Values) noteZone(subject, text string, m moment, form forms) {
 		v.say(subject, "%q names no zone, and such times are read as UTC: name their zone with --time-zone", text)
 	}
 }
-
-// wholeDigits writes a number of JSON without its exponent, and a whole one without a point.
-func wholeDigits(text string) string {
-	if strings.IndexByte(text, 'e') > 0 || strings.IndexByte(text, 'E') > 0 {
-		if plain, _ := plainNumber(strings.ToUpper(text)); !strings.Contains(plain, "E") {
-			return plain
-		}
-	}
-	return sheetNumber(text)
-}

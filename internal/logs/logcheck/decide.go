@@ -22,11 +22,8 @@ func (r *Reading) stateColumn() (string, error) {
 	}
 	best, bestFit := "", 0.0
 	var doubtful []string
-	for _, column := range r.log.OtherColumns() {
+	for _, column := range r.unreadStates() {
 		values := r.log.Sample(column)
-		if !mostly(values, r.table.HasState) {
-			continue
-		}
 		switch to, from := r.fit(activities, values); {
 		case to >= 0.75 && to > bestFit && !slices.Contains(values, ""):
 			best, bestFit = column, to

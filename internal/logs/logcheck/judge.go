@@ -29,12 +29,14 @@ const (
 	Unchecked Kind = "rule_unchecked"
 	// Refused: the event cannot be a step. It and the later events of its case are not checked.
 	Refused Kind = "not_checked"
+	// Rivalled: the case has other deviations if another column is read in place of a guessed one.
+	Rivalled Kind = "rival_column"
 )
 
 var kindsOfReports = map[typesv1.ReportKind]Kind{rules.Broken: Broken, rules.Overdue: Overdue, rules.Timeout: Timeout, rules.Unchecked: Unchecked}
 
 // Deviates reports whether findings of the kind show that a case does not conform.
-func (k Kind) Deviates() bool { return k != Unchecked && k != Refused }
+func (k Kind) Deviates() bool { return k != Unchecked && k != Refused && k != Rivalled }
 
 // Finding is one thing that is wrong with an event, or that could not be checked.
 type Finding struct {
@@ -99,12 +101,12 @@ func NewJudge(r *Reading) (j *Judge, err error) {
 // Check judges a case. The log is complete until end, which is zero if it has no times.
 func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
 	res := j.check(j.trial, c, end)
-	if len(res.Findings) == 0 || len(c.Events) == 0 {
-		return res
+	if len(res.Findings) > 0 && len(c.Events) > 0 {
+		j.markTied(c, end, res.Findings)
+		first := res.Findings[0]
+		res.Early = first.Kind == Forbidden && !first.Tied && first.Line == c.Events[0].Line && c.Begin == nil && !res.Adopted && j.reading.fromTheMiddle(&c.Events[0])
 	}
-	j.markTied(c, end, res.Findings)
-	first := res.Findings[0]
-	res.Early = first.Kind == Forbidden && !first.Tied && first.Line == c.Events[0].Line && c.Begin == nil && !res.Adopted && j.reading.fromTheMiddle(&c.Events[0])
+	res.Findings = append(res.Findings, j.checkRivals(c, end, res.Findings)...)
 	return res
 }
 

@@ -59,6 +59,10 @@ func (s *Summary) List() *spexv1.ListDeviationsResponse {
 		if g.Example.Kind.Deviates() {
 			add(&g.Example, g.Findings)
 			left[g.Example.Kind] -= g.Findings + g.Consequences
+		} else if g.Example.Kind == Rivalled {
+			f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{
+				Kind: triage.RivalColumn, Spec: def.GetName(), Count: uint64(g.Cases), Total: uint64(s.Cases), Text: g.Example.Reason,
+			})
 		}
 	}
 	for kind, n := range left {
@@ -66,14 +70,18 @@ func (s *Summary) List() *spexv1.ListDeviationsResponse {
 			add(&Finding{Kind: kind}, n)
 		}
 	}
-	for _, r := range def.GetRules() {
+	for i, r := range def.GetRules() {
 		found := func(kind Kind) uint64 {
 			if g := s.groups[groupKey{kind: kind, rule: r.GetName()}]; g != nil {
 				return uint64(g.Findings)
 			}
 			return 0
 		}
-		c := &typesv1.RuleCounts{Passed: s.passed[r.GetName()], Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked)}
+		counted := s.ruleCounts[i]
+		c := &typesv1.RuleCounts{
+			Passed: counted.GetPassed(), Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked),
+			TowardLimit: counted.GetTowardLimit(), AwayFromLimit: counted.GetAwayFromLimit(),
+		}
 		f.Rules = append(f.Rules, &spexv1.RuleInfo{Spec: def.GetName(), SpecVersion: 1, Rule: r, Counts: c})
 	}
 	resp := &spexv1.ListDeviationsResponse{}

@@ -18,7 +18,9 @@ type names struct {
 	initial string
 	// learned is set if steps are compared with a learned model, discovered if each action leads to the state of its name.
 	learned, discovered bool
-	beginnings          lookup.Beginnings
+	// readsTimes is the result of that function.
+	readsTimes bool
+	beginnings lookup.Beginnings
 	// pasts has the results of actionsBefore.
 	pasts    sync.Map
 	byAction map[string][]*typesv1.Transition
@@ -32,7 +34,7 @@ type names struct {
 
 func namesOf(def *typesv1.Specification) *names {
 	n := &names{
-		def: def, table: lookup.New(def), initial: def.GetInitialState(), learned: !lookup.Judges(def), discovered: true,
+		def: def, table: lookup.New(def), initial: def.GetInitialState(), learned: !lookup.Judges(def), discovered: true, readsTimes: readsTimes(def),
 		byAction: map[string][]*typesv1.Transition{}, forks: map[string]*typesv1.Transition{}, joined: map[[2]string]bool{},
 	}
 	n.beginnings = lookup.Beginnings{Table: n.table, Judges: !n.learned, Version: &version{Table: n.table, Set: rules.New(def)}}

@@ -36,6 +36,8 @@ type Options struct {
 	ActivityNamed, OldStateNamed bool
 	// Adopt adopts each case that may have begun before the log, as spex ingest does.
 	Adopt bool
+	// EndGiven is set if the user has said until when the log is complete.
+	EndGiven bool
 }
 
 // UncertainError says that the specification does not show how to read a log, and names the options that decide it.
@@ -60,6 +62,8 @@ type Reading struct {
 	old, madeUp bool
 	// chosen is set if the specification has shown the column of states.
 	chosen bool
+	// roles has an element for each of Case.Rivals.
+	roles []role
 }
 
 // NewReading chooses the column of states, and declares the fields of a compiled specification. Call it before the log is read.
@@ -73,6 +77,7 @@ func NewReading(def *typesv1.Specification, log *eventlog.Log, opts Options) (*R
 		return nil, err
 	}
 	log.Declare(Fields(def))
+	log.KeepRivals(r.unreadStates())
 	return r, nil
 }
 
@@ -87,6 +92,7 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 				yield(eventlog.Case{}, err)
 				return false
 			}
+			r.castRivals(first)
 			waiting := first
 			first, sample = nil, nil
 			return !slices.ContainsFunc(waiting, func(c eventlog.Case) bool { return !yield(c, nil) })

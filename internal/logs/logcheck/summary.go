@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api/graph"
 	"github.com/spexio/spex/internal/logs/graphsvg"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,8 +42,8 @@ type Summary struct {
 	groups  map[groupKey]*Group
 	// traffic counts the transitions that the model has.
 	traffic map[model.Transition]uint64
-	// passed counts the steps that fulfilled each rule, by its name.
-	passed map[string]uint64
+	// ruleCounts adds up what the judges have counted for each rule.
+	ruleCounts []*typesv1.RuleCounts
 }
 
 // Group has the findings of one kind about one transition, rule or state.
@@ -56,15 +57,17 @@ type Group struct {
 }
 
 type groupKey struct {
-	kind Kind
-	step model.Transition
-	rule string
+	kind         Kind
+	step         model.Transition
+	rule, reason string
 }
 
 func keyOf(f *Finding) groupKey {
 	switch {
 	case f.Origin != nil:
 		return groupKey{kind: Forbidden, step: *f.Origin}
+	case f.Kind == Rivalled:
+		return groupKey{kind: Rivalled, reason: f.Reason}
 	case f.Rule != "":
 		return groupKey{kind: f.Kind, rule: f.Rule}
 	case f.Kind == Timeout:
@@ -74,7 +77,7 @@ func keyOf(f *Finding) groupKey {
 }
 
 func newSummary(r *Reading) *Summary {
-	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}, passed: map[string]uint64{}}
+	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}}
 }
 
 func oneIf(b bool) int64 {
@@ -111,8 +114,9 @@ func (s *Summary) addFinding(f *Finding) {
 	s.Findings[f.Kind]++
 	key := keyOf(f)
 	g := s.groups[key]
+	noRoom := len(s.groups) >= maxGroups && f.Rule == "" && f.Kind != Rivalled
 	switch {
-	case g == nil && (len(s.groups) >= maxGroups && f.Rule == "" || f.Origin != nil):
+	case g == nil && (noRoom || f.Origin != nil):
 		s.Ungrouped++
 		return
 	case f.Origin != nil:
@@ -143,9 +147,7 @@ func (s *Summary) finish(judges []*Judge) {
 		for _, t := range j.trial.Tallies() {
 			s.traffic[transitionOf(t.GetTransition())] += t.GetCount()
 		}
-		for i, r := range s.reading.def.GetRules() {
-			s.passed[r.GetName()] += j.trial.Passed(i)
-		}
+		s.ruleCounts = rules.SumAll(s.ruleCounts, j.trial.RuleCounts())
 	}
 }
 

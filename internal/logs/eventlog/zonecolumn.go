@@ -1,0 +1,123 @@
+package eventlog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// zoneColumn is a column with the zone of the times in its row.
+type zoneColumn struct {
+	at int
+	// known has the zone that each text means, as a moment has it, or 0.
+	known map[string]uint16
+	// ofEvents has the zone of each event, if fields may have times.
+	ofEvents pages[uint16]
+}
+
+// maxZoneTexts bounds the distinct texts in a column of zones.
+const maxZoneTexts = 2000
+
+var (
+	zoneColumns = words("timezone timezonename timezoneid tz tzid tzname utcoffset gmtoffset tzoffset timezoneoffset zeitzone fuseauhoraire zonahoraria")
+	// likelyZones has the most usual meaning of short names that several countries use, in hours east of Greenwich.
+	likelyZones = map[string]int{"PST": -8, "PDT": -7, "MST": -7, "MDT": -6, "CST": -6, "CDT": -5, "EST": -5, "EDT": -4, "AKST": -9, "AKDT": -8, "HST": -10, "BST": 1}
+	// spokenZones has names that Rails gives to zones. Most of its other names are cities.
+	spokenZones = map[string]string{"Eastern Time": "New_York", "Central Time": "Chicago", "Mountain Time": "Denver", "Pacific Time": "Los_Angeles"}
+)
+
+// findZones finds the column of zones, if the times need one. rows are the first events.
+func (s *tableSource) findZones(rows [][]string) error {
+	o := &s.log.opts
+	name := o.ZoneColumn
+	if name == NoColumn || s.timeAt < 0 {
+		return nil
+	}
+	if name == "" {
+		name = s.guessZones(rows)
+		switch {
+		case name == "":
+			return nil
+		case o.TimeZone != nil:
+			s.log.notes.say("%q was not read, since --time-zone is given: add --zone-column %[1]q if it has the zones of the times", name)
+			return nil
+		}
+		s.log.notes.say("reading the zones of the times from %q; --zone-column names another column, or none", name)
+	}
+	at, err := s.find("zone-column", name)
+	s.zones = &zoneColumn{at: at, known: map[string]uint16{"": 0}}
+	return err
+}
+
+func (s *tableSource) guessZones(rows [][]string) string {
+	lacksZone := func(row []string) bool {
+		m, can, _ := s.times.scan(s.timestamp(row))
+		return can != 0 && m.isLocal(can&-can)
+	}
+	for _, at := range s.unread() {
+		name := plain(s.header[at])
+		// Warehouses have zones too, and topics have offsets.
+		hasZone := func(row []string) bool {
+			p := scanner{s: s.cell(row, at)}
+			return strings.ContainsAny(p.s, "/:") && p.zone() && p.east != 0
+		}
+		isVague := name == "zone" || name == "offset"
+		fits := zoneColumns[name] || isVague && slices.ContainsFunc(rows, hasZone)
+		if fits && slices.ContainsFunc(rows, lacksZone) {
+			return s.header[at]
+		}
+	}
+	return ""
+}
+
+// takeZone makes the zone of a row that of the times which are read next.
+func (s *tableSource) takeZone(r record) error {
+	z := s.zones
+	if z == nil {
+		return nil
+	}
+	text := s.cell(r.cells, z.at)
+	zone, known := z.known[text]
+	if !known && text != s.header[z.at] {
+		if len(z.known) > maxZoneTexts {
+			return s.log.fail(r.line, nil, fmt.Sprintf("%q has more than %d different zones", s.header[z.at], maxZoneTexts), "--zone-column names another column, or none")
+		}
+		zone = s.readZone(text, r.line)
+		z.known[strings.Clone(text)] = zone
+	}
+	s.times.rowZone = zone
+	if len(s.fields) > 0 {
+		z.ofEvents.set(s.events.n, zone)
+	}
+	return nil
+}
+
+// readZone returns the zone that a cell names, or 0.
+func (s *tableSource) readZone(text string, line int) uint16 {
+	name := s.header[s.zones.at]
+	advice := fmt.Sprintf("--zone-column %q --time-zone ZONE says which zone is meant", name)
+	// Any year will do in which the short names of zones have their present meaning.
+	if m, can, _ := scanTimeIn("2025-01-01 00:00:00 "+text, s.times.zone); can != 0 {
+		return uint16(m.clock >> zoneShift)
+	}
+	if hours, ok := likelyZones[text]; ok {
+		s.log.notes.say("%s: %s was read as UTC%+d; %s", name, text, hours, advice)
+		return uint16(zoneBase + 60*hours)
+	}
+	city := cmp.Or(spokenZones[strings.TrimSuffix(text, " (US & Canada)")], strings.ReplaceAll(text, " ", "_"))
+	for _, region := range []string{"America/", "Europe/", "Asia/", "Australia/", "Africa/", "Pacific/"} {
+		if zone := namedZones.number(region + city); zone != 0 {
+			return zone
+		}
+	}
+	s.log.notes.count(fmt.Sprintf("%s: a zone is not known, so its times were read as %s; %s", name, s.times.zone, advice), "", line)
+	return 0
+}
+
+// readFieldsInZoneOf gives the zone of an event to the times in the fields that are read next.
+func (s *tableSource) readFieldsInZoneOf(event uint32) {
+	if s.zones != nil && len(s.fields) > 0 {
+		s.log.values.cells.rowZone = *s.zones.ofEvents.at(event)
+	}
+}

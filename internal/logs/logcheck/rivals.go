@@ -1,0 +1,170 @@
+package logcheck
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/logs/eventlog"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A guessed column may have rivals. A case is then judged once more for each rival that reads it differently, and is not checked if
+// its deviations differ. So a rival that changes nothing is never mentioned.
+
+// role is what a rival could be.
+type role string
+
+const (
+	asTime     role = "time"
+	asState    role = "state"
+	asOldState role = "old state"
+)
+
+// unreadStates returns the columns that are not read, and have states of the specification.
+func (r *Reading) unreadStates() []string {
+	return slices.DeleteFunc(r.log.OtherColumns(), func(column string) bool { return !mostly(r.log.Sample(column), r.table.HasState) })
+}
+
+// castRivals decides by the first cases what each rival could be. The mode is known.
+func (r *Reading) castRivals(first []eventlog.Case) {
+	r.roles = make([]role, len(first[0].Rivals))
+	for i, v := range first[0].Rivals {
+		if v.Times != nil {
+			r.roles[i] = asTime
+		} else if r.mode != ActionsAlone {
+			r.roles[i] = r.roleOfStates(first, i)
+		}
+	}
+}
+
+// roleOfStates returns the role of the n-th rival, or "" if it has none that the user has left open.
+func (r *Reading) roleOfStates(cases []eventlog.Case, n int) role {
+	var events, likeState, likeOld int
+	varies := false // today's status, joined to every event, does not
+	for _, c := range cases {
+		states := c.Rivals[n].States
+		for i, state := range states {
+			events++
+			varies = varies || state != states[0]
+			switch {
+			case state == c.Events[i].State:
+				likeState++
+			case i == 0 && state == r.initial, i > 0 && state == c.Events[i-1].State:
+				likeOld++
+			}
+		}
+	}
+	given := r.log.Given()
+	isOld := cases[0].Rivals[n].SoundsOld || varies && likeOld > likeState
+	stateNamed := given.State != "" || given.Activity != "" && r.mode != ActionsAndStates
+	switch {
+	case isOld && given.FromState == "":
+		return asOldState
+	case isOld || stateNamed || !varies:
+		return ""
+	case r.mode != ActionsAndStates || 2*likeState >= events:
+		return asState
+	}
+	return ""
+}
+
+// question names both options for a role.
+func (r *Reading) question(as role, rival string) string {
+	_, state, old := r.Columns()
+	flag, chosen := "--timestamp", r.log.TimeOption()
+	switch {
+	case as == asOldState:
+		flag, chosen = "--from-state", fmt.Sprintf("--from-state %q", cmp.Or(old, eventlog.NoColumn))
+	case as == asState && r.log.Columns().State == "":
+		flag, chosen = "--activity", fmt.Sprintf("--activity %q", state)
+	case as == asState:
+		flag, chosen = "--state", fmt.Sprintf("--state %q", state)
+	}
+	return fmt.Sprintf("The column %q could be the %s, and gives another result. Spex has used %s: confirm that, or give %s %[1]q.", rival, as, chosen, flag)
+}
+
+// readsTimes reports whether a rule or a timeout depends on when events happened.
+func readsTimes(def *typesv1.Specification) bool {
+	isTime := func(in *typesv1.Instruction) bool { return in.GetOp() == "time" || in.GetOp() == "last_time" }
+	return HasDeadlines(def) || slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return slices.ContainsFunc(r.GetProgram(), isTime) })
+}
+
+// withRival returns a case as a rival has it. differs is false if that cannot change a result.
+func (r *Reading) withRival(c eventlog.Case, v eventlog.RivalValues, as role) (other eventlog.Case, differs bool) {
+	other = c
+	other.Events = slices.Clone(c.Events)
+	for i := range other.Events {
+		switch e := &other.Events[i]; as {
+		case asTime:
+			e.Time = cmp.Or(v.Times[i], e.Time)
+		case asOldState:
+			e.From = v.States[i]
+		case asState:
+			e.State = cmp.Or(v.States[i], e.State)
+			if r.mode != ActionsAndStates {
+				e.Activity = e.State
+			}
+		}
+	}
+	differs = !slices.Equal(other.Events, c.Events)
+	if as != asTime {
+		return other, differs
+	}
+	if c.Begin != nil && !v.Begin.IsZero() {
+		other.Begin = &eventlog.Begin{State: c.Begin.State, Time: v.Begin, Line: c.Begin.Line}
+	}
+	byTime := func(a, b eventlog.Event) int { return a.Time.Compare(b.Time) }
+	untimed := slices.ContainsFunc(other.Events, func(e eventlog.Event) bool { return e.Time.IsZero() })
+	if !untimed && r.log.Given().Sequence == "" && !slices.IsSortedFunc(other.Events, byTime) {
+		slices.SortStableFunc(other.Events, byTime)
+		return other, true
+	}
+	differs = differs || v.Later != 0 || other.Begin != c.Begin
+	return other, differs && r.readsTimes
+}
+
+// checkRivals returns a finding for each rival with which a case has other deviations than were found.
+func (j *Judge) checkRivals(c eventlog.Case, end time.Time, found []Finding) (doubts []Finding) {
+	for i, v := range c.Rivals {
+		as := j.reading.roles[i]
+		other, differs := j.reading.withRival(c, v, as)
+		if !differs {
+			continue
+		}
+		reading := *j.reading
+		reading.old = reading.old || as == asOldState
+		otherEnd := end
+		if !end.IsZero() && !reading.opts.EndGiven {
+			otherEnd = end.Add(v.Later)
+		}
+		second := Judge{reading: &reading, timed: j.timed}
+		f, changed := firstDifference(found, second.check(j.spare, other, otherEnd).Findings)
+		if changed {
+			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Column)})
+		}
+	}
+	return doubts
+}
+
+// firstDifference returns a deviation that only one of two lists of findings has.
+func firstDifference(a, b []Finding) (_ Finding, found bool) {
+	type place struct {
+		groupKey
+		line int
+	}
+	surplus := map[place]int{}
+	for _, f := range a {
+		surplus[place{keyOf(&f), f.Line}]++
+	}
+	for _, f := range b {
+		surplus[place{keyOf(&f), f.Line}]--
+	}
+	for _, f := range slices.Concat(a, b) {
+		if f.Kind.Deviates() && surplus[place{keyOf(&f), f.Line}] != 0 {
+			return f, true
+		}
+	}
+	return Finding{}, false
+}
