@@ -232,6 +232,8 @@ func (p *Pipeline) run(ctx context.Context) error {
 		if err := p.awaitCluster(reading); err != nil || reading.Err() != nil {
 			return err
 		}
+		former := formerIDs{cluster: p.Cluster, waits: func(err error) { p.noteWait(lanes, err) }, found: map[string]string{}}
+		p.mapper.Stored = func(ids []string) string { return former.find(p.failed, ids) }
 		running.Go(func() { p.watchCluster(p.failed) })
 		for i := range lanes {
 			running.Go(func() { p.send(p.failed, i) })

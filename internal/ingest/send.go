@@ -27,6 +27,7 @@ const (
 type Cluster interface {
 	Version(context.Context) (*spexv1.GetVersionResponse, error)
 	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
+	Get(ctx context.Context, id string, opts ...client.ReadOption) (*spexv1.GetInstanceResponse, error)
 	List(context.Context, client.ListFilter) iter.Seq2[*spexv1.Instance, error]
 	TransitionBatch(context.Context, []*spexv1.TransitionRequest) ([]*spexv1.TransitionResult, error)
 }

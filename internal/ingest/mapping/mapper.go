@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,6 +42,9 @@ type Mapper struct {
 	unknown map[*vocabulary][]string
 	// timeColumns has the results of timeColumnOf.
 	timeColumns map[*Step]timeColumn
+	// shipped is set once a record has had its event as text in a field.
+	shipped bool
+	recent  *recentLines
 	usage
 	reading
 }
@@ -88,6 +92,9 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 		p.record.JSON = p.record.JSON.With("after", cmp.Or(p.record.JSON.Get(before), "null"))
 	}
 	p.record.JSON = p.record.JSON.Resolved(p.nested...)
+	if err := p.unpack(); err != nil {
+		return nil, err
+	}
 	p.noteRecord(p.record.JSON)
 	p.origin, p.children = origin{}, nil
 	wanted := false
@@ -224,7 +231,7 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *source.Record) {
 	if s.position != nil && r.Kind == source.Change {
 		text := p.required(s.position)
-		n, err := strconv.ParseUint(text, 10, 64)
+		n, err := strconv.ParseUint(eventlog.PlainNumber(text), 10, 64)
 		if err != nil {
 			p.check(s.position, fmt.Errorf("%.40q is no whole number from 0 to 2^64-1", text))
 		}
@@ -242,6 +249,7 @@ func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *sou
 		}
 	}
 	if event == "" {
+		p.warnOfDuplicate(s, r)
 		return
 	}
 	// Request ids belong to an instance. Its first step of a record has the id that after names.

@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,6 +11,9 @@ import (
 
 // reading is how a Mapper reads values: with the reader of event logs, so that a record gets the same verdict by both ways.
 type reading struct {
+	// Stored, unless it is nil, returns the first of some ids that an instance has, or "".
+	Stored func(ids []string) string
+
 	values *eventlog.Values
 	// fields has a reader for each expression of data and meta whose field the specification declares.
 	fields map[*expression]*eventlog.FieldReader
@@ -93,9 +97,12 @@ func (r *reading) field(x *expression, text string, isNumber bool) (value string
 	return value, value != "" || reader.IsText()
 }
 
-// plain returns a number that names something without a fraction of 0, unless the specification has the name as it is.
+// plain returns a number that names something without an exponent or a fraction of 0, unless the specification or an instance has the name as it is.
 func (r *reading) plain(x *expression, number string) string {
 	plain := eventlog.PlainNumber(number)
+	if r.Stored != nil && (x.key == "id" || x.key == "parent") {
+		plain = cmp.Or(r.Stored(eventlog.FormerIDs(number)), plain)
+	}
 	switch {
 	case plain == number || r.verbatim:
 		return number
