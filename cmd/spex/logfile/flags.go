@@ -41,6 +41,8 @@ type Flags struct {
 	timestamps          []string
 	timeFormat          string
 	timeZone            string
+	zoneColumn          string
+	skipDuplicates      bool
 	delimiter           string
 	quotes              string
 	escapes, skipBad    bool
@@ -67,6 +69,7 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	fs.StringVar(&f.quotes, "quotes", "auto", "`meaning` of double quotes in a CSV log: double if they enclose fields, none if they are text, or auto")
 	fs.BoolVar(&f.escapes, "escapes", false, "a backslash in a CSV log escapes the next character, as in the text exports of PostgreSQL and MySQL")
 	fs.BoolVar(&f.skipBad, "skip-bad-lines", false, "pass over lines with a wrong number of fields, and lines that are not JSON, and count them")
+	fs.BoolVar(&f.skipDuplicates, "skip-duplicates", false, "count lines that are equal in every field once")
 	fs.StringVar(&f.encoding, "encoding", "", "`name` of the encoding, such as windows-1250 or shift_jis (default: detected)")
 	fs.StringVar(&f.sheet, "sheet", "", "`name` or number of the sheet of an .xlsx workbook (default: the first one with the columns)")
 	fs.StringArrayVar(&f.cases, "case", nil, "`column` of the case (default: found by its name; XES: concept:name of the trace); repeat it if several columns make up the key")
@@ -74,6 +77,7 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.timestamps, "timestamp", nil, "`column` of the time (default: found by its name; XES: time:timestamp); repeat it if the time of day has its own column; none reads a table without times")
 	fs.StringVar(&f.timeFormat, "time-format", "", "`form` of the times, such as dd/MM/yyyy or yyyyMMddHH (default: detected)")
 	fs.StringVar(&f.timeZone, "time-zone", "", "`zone` of times that name none, such as Europe/Berlin or +01:00 (default UTC)")
+	fs.StringVar(&f.zoneColumn, "zone-column", "", "`column` with the zone of the times in its row, or none (default: found by its name, unless --time-zone is given)")
 	fs.StringVar(&f.columns.State, "state", "", "`column` of the state after the step (default: the activity)")
 	fs.StringVar(&f.columns.FromState, "from-state", "", "`column` of the state before the step, or none (default: found beside the state, as from_status is beside to_status)")
 	fs.StringVar(&f.columns.Sequence, "sequence", "", "`column` that puts the events of a case in order, such as a serial id (default: the times, then the order of the file)")
@@ -126,16 +130,18 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 		return nil, cli.Usagef("--format %q: must be auto, csv, json or xes", f.format)
 	}
 	opts := eventlog.Options{
-		Format:       format,
-		Delimiter:    delimiter,
-		Escapes:      f.escapes,
-		SkipBadLines: f.skipBad,
-		Encoding:     f.encoding,
-		Sheet:        f.sheet,
-		Columns:      f.columns,
-		SkipCases:    f.skipCases,
-		MaxCases:     f.maxCases,
-		Prefix:       f.Prefix,
+		Format:         format,
+		Delimiter:      delimiter,
+		Escapes:        f.escapes,
+		SkipBadLines:   f.skipBad,
+		SkipDuplicates: f.skipDuplicates,
+		ZoneColumn:     f.zoneColumn,
+		Encoding:       f.encoding,
+		Sheet:          f.sheet,
+		Columns:        f.columns,
+		SkipCases:      f.skipCases,
+		MaxCases:       f.maxCases,
+		Prefix:         f.Prefix,
 	}
 	if opts.Meta, err = namedColumns("--meta", f.Meta); err != nil {
 		return nil, err

@@ -23,7 +23,9 @@ import (
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // logCheck is one run of log check.
@@ -62,7 +64,8 @@ The files of --out and --draw are written whole or not at all. That of --out is 
 an apostrophe before a name that a spreadsheet would take for a formula. Its columns:
 
   case, line, time  the event; for a deadline, the event that opened it
-  finding           forbidden, rule_broken, rule_overdue, timeout, rule_unchecked, or
+  finding           forbidden, rule_broken, rule_overdue, timeout, rule_unchecked,
+                    rival_column if another column would change the result, or
                     not_checked for an event that ends the check of its case
   from, action, to  the step; the action is __unknown__ if none leads between the states,
                     and __missed__ for a wrong old state
@@ -81,7 +84,7 @@ before it, and reads states only with --state.
 		},
 	}
 	c.register(cmd)
-	cmd.Flags().BoolVar(&c.unchecked, "fail-on-unchecked", false, "exit with status 1 if a rule was unchecked, or never ran")
+	cmd.Flags().BoolVar(&c.unchecked, "fail-on-unchecked", false, "exit with status 1 if a rule was unchecked, never ran or cannot fail, or if another column would change the result")
 	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each deviation, and for what was not checked")
 	cmd.Flags().StringVar(&c.picture, "draw", "", "SVG `file` with the graph, its traffic and the forbidden steps")
 	return cmd
@@ -117,6 +120,10 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		return err
 	}
 	c.note(a, log, summary)
+	warnOfLimits(a, out.Summary.BlindSpots)
+	if summary.Findings[logcheck.Forbidden] > 0 {
+		warnOfLabels(a, specs[0])
+	}
 	if c.picture != "" {
 		if err := atomicfile.Write(c.picture, 0o644, func(w io.Writer) error { return summary.Draw(cmd.Context(), w) }); err != nil {
 			return fmt.Errorf("--draw: %w", err)
@@ -242,6 +249,24 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 	noteRepeats(a, c.reading, s.Repeats)
 	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
 		a.Notef("In %s the first event is one from the middle of a case. If cases began before the log, give --adopt.", cli.Plural(s.Early, "case"))
+	}
+}
+
+// warnOfLimits names the rules that cannot fail. No single case shows that.
+func warnOfLimits(a *cli.App, spots []view.BlindSpotJSON) {
+	for _, b := range spots {
+		if b.Kind == triage.RuleCannotFail {
+			a.Warnf("not checked: %s", b.Text)
+		}
+	}
+}
+
+// warnOfLabels names the actions that look like lists, for which the steps of each listed action are forbidden.
+func warnOfLabels(a *cli.App, s *spec.Specification) {
+	for _, f := range s.Lint() {
+		if f.Code == "SEVERAL_ACTIONS" {
+			a.Warnf("%s: %s", f.Message, f.Hint)
+		}
 	}
 }
 

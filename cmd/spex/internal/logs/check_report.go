@@ -55,7 +55,7 @@ type logReadingJSON struct {
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
 	ID             string              `json:"id"`               // the id that the deviation has in a cluster; empty for what was not checked
-	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked` or `not_checked`
+	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, `rival_column` or `not_checked`
 	Rule           string              `json:"rule"`             // empty for transitions and timeouts
 	Count          int64               `json:"count"`            // the number of findings
 	Cases          int64               `json:"cases"`            // the number of their cases
@@ -88,6 +88,11 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 		out.Rules = append(out.Rules, replayRuleJSON{
 			Name: name, Broken: s.CasesOf(logcheck.Broken, name), Overdue: s.CasesOf(logcheck.Overdue, name), Unchecked: s.CasesOf(logcheck.Unchecked, name),
 		})
+	}
+	for _, g := range s.Groups {
+		if g.Example.Kind == logcheck.Rivalled {
+			out.Notes = append(out.Notes, g.Example.Reason)
+		}
 	}
 	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
 		f := &g.Example
@@ -199,6 +204,8 @@ func (g *findingGroupJSON) title() string {
 		return fmt.Sprintf("rule %s: %s", g.Rule, strings.TrimPrefix(g.Finding, "rule_"))
 	case kind == logcheck.Timeout:
 		return "timeout in " + t.To
+	case kind == logcheck.Rivalled:
+		return "depends on a guessed column"
 	case kind == logcheck.Refused:
 		return strings.TrimSpace("not checked: " + cmp.Or(t.Action, t.To, "the beginning"))
 	case t.Action == spec.Initialisation:

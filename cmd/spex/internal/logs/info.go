@@ -42,6 +42,7 @@ Each line (in JSON each record, in XES each event) is used, or skipped for a rea
   no_case, no_activity  the cell is -, (empty) or similar; in JSON also null or absent
   bad                   with --skip-bad-lines: a wrong number of fields, or not JSON
   misplaced             an event of XES inside another element, or long after its trace
+  duplicate             with --skip-duplicates: equal to another line in every field
   where, lifecycle      left out by the flag of that name
   not_selected          left out by --from, --to, --skip-cases or --max-cases
 

@@ -63,7 +63,7 @@ type logLinesJSON struct {
 
 // LogPassedJSON counts the lines of a log that were passed over for one reason.
 type LogPassedJSON struct {
-	Reason string `json:"reason"`     // header, empty, continuation, remark, no_case, no_activity, bad, misplaced, where, lifecycle or not_selected
+	Reason string `json:"reason"`     // header, empty, continuation, remark, no_case, no_activity, bad, misplaced, duplicate, where, lifecycle or not_selected
 	Count  int    `json:"count"`      // how many
 	Line   int    `json:"first_line"` // the line of the first one; 0 if it is not known
 }

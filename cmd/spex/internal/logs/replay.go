@@ -214,6 +214,8 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.gates.Any() && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s not judged yet: run the command again, or with another --prefix if the results are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
+	case f.gates.Unchecked && len(r.doubts.rivalled) > 0:
+		return cli.AnswerNo("not everything was checked: another column would change the result")
 	case f.gates.Any() && r.unjudged > 0:
 		return cli.AnswerNo("%s", older)
 	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:

@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -70,8 +72,13 @@ func (r *replayer) add(t *tally) {
 // replay, and the instance of that replay was deleted, playCase begins again with other ids.
 func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	defer r.done.Add(1)
+	former, err := ingest.FirstStored(ctx, r.client, c.FormerIDs)
+	if err != nil {
+		return fmt.Errorf("case %q: %w", c.ID, err)
+	}
+	c.ID = cmp.Or(former, c.ID)
 	run := caseRun{replayer: r}
-	err := run.play(ctx, c)
+	err = run.play(ctx, c)
 	for run.generation < maxGenerations && run.metDeleted(ctx, err) {
 		run = caseRun{replayer: r, generation: run.generation + 1}
 		err = run.play(ctx, c)
@@ -117,10 +124,8 @@ func (r *replayer) examine(ctx context.Context, c *caseRun) error {
 	if c.later {
 		r.shifted.Add(1)
 	}
-	if c.tally.forbidden > 0 && c.After == 1 {
-		if err := r.ties.add(r.reading, c.Case, r.clock.end); err != nil {
-			return err
-		}
+	if err := r.doubts.add(c); err != nil {
+		return err
 	}
 	return r.readFindings(ctx, c.ID)
 }

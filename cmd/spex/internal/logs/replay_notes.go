@@ -1,36 +1,48 @@
 package logs
 
 import (
+	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 )
 
-// tieCount counts the cases with a deviation that depends on the order of equal times. It is safe for concurrent use.
-type tieCount struct {
+// doubtCount counts the cases whose result depends on how the log is read, which the cluster cannot know. It is safe for concurrent use.
+type doubtCount struct {
 	mu    sync.Mutex // guards the fields below
 	judge *logcheck.Judge
-	cases int64
+	// tied counts the cases with a deviation that depends on the order of equal times.
+	tied int64
+	// rivalled counts the cases that another column would change, by the sentence that names it.
+	rivalled map[string]int64
 }
 
-// add looks at a case that deviates.
-func (t *tieCount) add(reading *logcheck.Reading, c eventlog.Case, end time.Time) (err error) {
-	if !slices.ContainsFunc(c.Events, func(e eventlog.Event) bool { return e.Tied }) {
+// add looks at a case that was recorded.
+func (d *doubtCount) add(c *caseRun) (err error) {
+	isTied := func(e eventlog.Event) bool { return e.Tied }
+	mayBeTied := c.tally.forbidden > 0 && c.After == 1 && slices.ContainsFunc(c.Events, isTied)
+	if !mayBeTied && len(c.Rivals) == 0 {
 		return nil
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.judge == nil {
-		if t.judge, err = logcheck.NewJudge(reading); err != nil {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.judge == nil {
+		d.rivalled = map[string]int64{}
+		if d.judge, err = logcheck.NewJudge(c.replayer.reading); err != nil {
 			return err
 		}
 	}
-	if res := t.judge.Check(c, end); res.Tied() {
-		t.cases++
+	res := d.judge.Check(c.Case, c.replayer.clock.end)
+	if mayBeTied && res.Tied() {
+		d.tied++
+	}
+	for _, f := range res.Findings {
+		if f.Kind == logcheck.Rivalled {
+			d.rivalled[f.Reason]++
+		}
 	}
 	return nil
 }
@@ -61,7 +73,10 @@ func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
 	if note := r.reading.Note(); note != "" {
 		a.Notef("%s", note)
 	}
-	noteTies(a, r.ties.cases, log)
+	noteTies(a, r.doubts.tied, log)
+	for _, why := range slices.Sorted(maps.Keys(r.doubts.rivalled)) {
+		a.Warnf("%s not checked: %s", cli.Plural(r.doubts.rivalled[why], "case"), why)
+	}
 	noteRepeats(a, r.reading, r.repeats.get())
 }
 

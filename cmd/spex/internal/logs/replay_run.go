@@ -58,7 +58,7 @@ type replayer struct {
 	unjudged int64
 	// bare counts the adopted cases without a step.
 	bare    atomic.Int64
-	ties    tieCount
+	doubts  doubtCount
 	repeats repeatCount
 	// While run is under way, only feed may use values and played, which has the cases of a log that continues others.
 	values seenValues

@@ -71,7 +71,7 @@ func (f *stepFlags) check() error {
 
 // reading prepares a log to be read for a compiled specification.
 func (f *stepFlags) reading(cmd *cobra.Command, definition *typesv1.Specification, log *eventlog.Log) (*logcheck.Reading, error) {
-	opts := logcheck.Options{ActivityNamed: cmd.Flags().Changed("activity"), OldStateNamed: cmd.Flags().Changed("from-state"), Adopt: f.adopt}
+	opts := logcheck.Options{ActivityNamed: cmd.Flags().Changed("activity"), OldStateNamed: cmd.Flags().Changed("from-state"), Adopt: f.adopt, EndGiven: f.until != ""}
 	if f.actions {
 		opts.Mode = logcheck.ActionsAlone
 	} else if f.states {

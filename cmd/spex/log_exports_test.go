@@ -1,0 +1,259 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+)
+
+// The files of these tests have the layouts of the programs that they are named after, and made-up rows.
+
+const hireSpec = `name: hire
+model: specification
+transitions:
+  - {from: free, action: charge, to: hired, description: The deposit is taken.}
+  - {action: credit, in: [hired], description: A part of it goes back.}
+  - [hired, return, back]
+`
+
+const hireDeadline = "rules: [{name: in-time, action: charge, expect: return, within: 3h}]\n"
+
+func hireSession(t *testing.T, rules string) session {
+	s := presentSession(t)
+	s.write("hire.yaml", hireSpec+rules)
+	s.says("spec apply hire.yaml", 0)
+	return s
+}
+
+// writeMapping writes m.yaml for the file log.
+func writeMapping(s session, source, step string) {
+	s.write("m.yaml", fmt.Sprintf("name: m\nsource: {jsonl: {file: log, state_dir: state, %s}}\nsteps: [{spec: hire, %s}]\n", source, step))
+}
+
+func TestRivalTimes(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	for name, tc := range map[string]struct{ head, row, chosen, rival string }{
+		"Filebeat": {"", `{"order_id":"a","action":%q,"@timestamp":%q,"occurred":%q}`, "@timestamp", "occurred"},
+		"Segment":  {"order_id,event,timestamp,original_timestamp\n", "a,%s,%s,%s", "timestamp", "original_timestamp"},
+		"Airtable": {"order_id,action,created_at,booked\n", "a,%s,%s,%s", "created_at", "booked"},
+	} {
+		write := func(returned string) {
+			s.write("log", tc.head+fmt.Sprintf(tc.row+"\n"+tc.row+"\n", "charge", "2015-06-02T00:00:00Z", "2015-06-01T08:00:00Z", "return", "2015-06-02T00:00:01Z", returned))
+		}
+		const check = "log check log hire.yaml --fail-on-unchecked"
+		write("2015-06-01T12:00:00Z")
+		s.says(check, 1, "0 of 1 case", "NOT CHECKED", "--timestamp "+strconv.Quote(tc.chosen), "--timestamp "+strconv.Quote(tc.rival))
+		s.says("log check log hire.yaml -o json", 0, `"kind": "rival_column"`, `"incomplete_cases": 1`)
+		s.says(check+" --timestamp "+tc.chosen, 0)
+		s.says(check+" --timestamp "+tc.rival, 1, "in-time: overdue", "!could be")
+		s.says("log info log", 0, "may also be the time")
+		s.says("replay log --spec hire --fail-on-unchecked --prefix "+name, 1, "1 case not checked", "could be the time")
+		write("2015-06-01T07:00:00Z")
+		s.says(check, 1, "could be the time")
+		write("2015-06-01T09:00:00Z")
+		s.says(check, 0, "!"+tc.rival)
+	}
+	// A coarser time, a planned one, and one of the whole case are no rivals.
+	s.write("log", `order_id,action,timestamp,day,due_at,signed_up
+a,charge,2015-06-01T23:00:00Z,2015-06-01,2015-07-02T08:00:00Z,2014-01-01T08:00:00Z
+a,return,2015-06-02T01:00:00Z,2015-06-02,2015-07-01T08:00:00Z,2014-01-01T08:00:00Z
+`)
+	s.says("log check log hire.yaml --fail-on-unchecked", 0)
+}
+
+func TestRivalStates(t *testing.T) {
+	s := hireSession(t, "")
+	const check = "log check log hire.yaml --fail-on-unchecked "
+	const raced = "\na,free,hired\na,free,back\n"
+	// Salesforce, ServiceNow and Odoo
+	for old, next := range map[string]string{"OldValue": "NewValue", "oldvalue": "newvalue", "old_value_char": "new_value_char"} {
+		s.write("log", "case,"+old+","+next+raced)
+		s.says(check, 3, "--state "+strconv.Quote(next))
+		s.says(check+"--activity "+next, 1, "but the old state is free")
+	}
+	s.write("log", "case,old_value,value"+raced) // Redmine
+	s.says(check+"--activity value", 1, `--from-state "none"`, `--from-state "old_value"`)
+	s.says(check+"--activity value --from-state none", 0)
+	s.says(check+"--activity value --from-state old_value", 1, "but the old state is free")
+
+	s.write("log", "case,action,status,mirror\na,charge,hired,hired\na,credit,hired,back\na,return,back,back\n")
+	s.says(check, 1, `--state "status"`, `--state "mirror"`)
+	s.says(check+"--state status", 0)
+	s.write("log", "case,status,stage\na,hired,back\na,back,hired\na,back,back\n")
+	s.says(check, 1, `"stage" could be`)
+	s.write("log", "case,action,status,today\na,charge,hired,back\na,return,back,back\n")
+	s.says(check, 0)
+}
+
+// Each hire takes two and a half hours, in which the clocks go forward by one.
+func TestZonesInRows(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	const check = "log check log hire.yaml --fail-on-unchecked "
+	for _, tc := range [][3]string{
+		{"Creation Date,TimeZone", "2015-03-29 01:00:00,CET", "2015-03-29 04:30:00,CEST"}, // Adyen
+		{"Date,Time,Time Zone", "2015-03-29,01:00:00,Paris", "2015-03-29,04:30:00,Paris"}, // Square
+		{"Date,Time,Time Zone", "2015-03-08,01:00:00,Central Time (US & Canada)", "2015-03-08,04:30:00,Central Time (US & Canada)"},
+		{"time,zone", "29/03/2015 01:00,Europe/Rome", "29/03/2015 04:30,Europe/Rome"},
+		{"time,utc_offset", "2015-03-29 01:00,+01:00", "2015-03-29 04:30,+02:00"},
+		{"time,tz", "42071.0417,EST", "42071.1875,EDT"},
+	} {
+		s.write("log", fmt.Sprintf("case,action,%s\na,charge,%s\na,return,%s\n", tc[0], tc[1], tc[2]))
+		s.says(check, 0, "reading the zones")
+		s.says(check+"--zone-column none", 1, "overdue")
+		s.says(check+"--time-zone UTC", 1, "add --zone-column")
+	}
+	s.write("log", "case,action,time,tz\na,charge,2015-06-01 08:00,UTC\na,return,2015-06-01 14:00,IST\n")
+	s.says(check, 1, "a zone is not known")
+	s.says(check+"--zone-column tz --time-zone Asia/Kolkata", 0)
+
+	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
+	for _, zone := range []string{".000 Europe/Rome", " Europe/Oslo", "[Europe/Paris]"} { // Trino, BigQuery, Temporal in JavaScript
+		s.write("log", fmt.Sprintf(`{"case":"a","action":"charge","time":"2015-03-29 01:00:00%s"}
+{"case":"a","action":"return","time":"2015-03-29 04:30:00%[1]s"}`, zone))
+		s.says(check, 0)
+		s.says("ingest m.yaml --dry-run -o json", 0, "2015-03-29T02:30:00")
+	}
+	s.write("log", "case,action,time\na,charge,2015-10-25 02:50 Europe/Rome\na,return,2015-10-25 02:10 Europe/Rome\nb,charge,2015-10-25 08:00 Europe/Rome\nb,return,2015-10-25 09:00 Europe/Rome\n")
+	s.says(check, 0)
+
+	s.write("hire.yaml", hireSpec+"data: {due: time}\nrules: [{name: early, action: charge, require: time < data.due}]")
+	s.write("log", "case,action,time,due,tz\na,charge,2015-06-01 08:00,2015-06-01 09:00,America/Denver\n")
+	s.says(check, 0)
+}
+
+func TestLimitThatCannotFail(t *testing.T) {
+	const rule = "data: {amount: number}\nrules: [{name: covered, action: credit, require: %s}]\n"
+	const meant = "-sum.credit.amount - data.amount <= sum.charge.amount"
+	s := hireSession(t, fmt.Sprintf(rule, "sum.credit.amount + data.amount <= sum.charge.amount"))
+	s.write("meant.yaml", hireSpec+fmt.Sprintf(rule, meant))
+	for _, amount := range []string{"-$30.00", "(30.00)", "30.00-"} { // Square, Excel's accounting format, SAP
+		s.write("log", "case,action,amount\na,charge,20.00\na,credit,"+amount+"\n")
+		s.says("log check log hire.yaml --fail-on-unchecked", 1, "1 rule cannot fail", "negative", meant)
+		s.says("log check log meant.yaml", 1, "covered: broken", "!cannot")
+	}
+	s.says("replay log --spec hire", 0)
+	s.says("deviations --fail-on-deviation", 0, meant)
+	s.says("deviations --fail-on-unchecked", 1, "1 rule cannot fail")
+	s.write("log", "case,action,amount\nb,charge,20\nb,credit,5\n")
+	s.says("replay log --spec hire", 0)
+	s.says("deviations --fail-on-unchecked", 0)
+}
+
+func TestShippedLogs(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	const at = "2015-07-01T00:00:00Z"
+	writeMapping(s, "", "id: e.order_id, action: e.event, time: e.ts")
+	for name, layout := range map[string]string{
+		"Logstash":      `{"@timestamp":"` + at + `","@version":"1","event":{"original":%q},"message":%[1]q}` + "\n",
+		"Loki":          `{"labels":{},"line":%q,"timestamp":"` + at + `"}` + "\n",
+		"logcli":        at + ` {pod="a", zone="b"}   %s` + "\n",
+		"journald":      `{"__REALTIME_TIMESTAMP":"1435708800000000","_PID":"7","MESSAGE":%q}` + "\n",
+		"Google":        `{"insertId":"x","trace":"t","textPayload":%q,"timestamp":"` + at + `"}` + "\n",
+		"Splunk":        `{"preview":false,"result":{"_raw":%q,"_time":"` + at + `"}}` + "\n",
+		"FluentBit":     `tail.0: [1435708800.000000000, {"log":%q}]` + "\n",
+		"Fluentd":       at + "\tshop.hires\t%s\n",
+		"FluentdStdout": `2015-07-01 00:00:00.000000000 +0000 shop: {"message":%q}` + "\n",
+		"Firehose":      "%s",
+		"FireLens":      `{"container_id":"c","source":"stdout","log":%q}`,
+	} {
+		line := func(event, hour string) string {
+			return fmt.Sprintf(layout, fmt.Sprintf(`{"order_id":%q,"event":%q,"ts":"2015-06-01T%s:00:00Z"}`, name, event, hour))
+		}
+		s.write("log", line("charge", "08")+line("return", "12"))
+		s.says("log check log hire.yaml", 1, "in-time: overdue", "2 records: 2 used", "!could be")
+		s.says("ingest m.yaml", 0)
+		s.says("instance get "+name, 0, "back", "2015-06-01")
+	}
+	s.write("log", `{"message":"{\"order_id\":\"a\",\"event\":\"charge\"}"}
+{"message":"listening"}
+{"message":"{\"order_id\":\"a\",\"ev"}`)
+	s.says("log check log hire.yaml", 3, "log:3", `in the field "message"`)
+	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 used, 1 without a case, 1 unreadable")
+
+	// A record that is an event keeps its own fields.
+	s.write("log", `{"order_id":"own","event":"charge","ts":"`+at+`","message":"{\"order_id\":\"quoted\",\"event\":\"return\"}"}`)
+	s.says("log check log hire.yaml", 0)
+	s.says("ingest m.yaml --dry-run", 0, "own", "!quoted")
+
+	s.write("log", `{"Body":"{\"order_id\":9007199254740993,\"event\":\"charge\"}"}`+"\n"+`{"Body":"ping"}`) // SQS
+	s.says("log check log hire.yaml", 0, `JSON in "Body"`)
+	writeMapping(s, "", `when: 'parseJSON(e.Body).event != ""', id: parseJSON(e.Body).order_id, action: parseJSON(e.Body).event, data: {x: parseJSON(e.Body).x}`)
+	s.says("ingest m.yaml --dry-run", 0, "9007199254740993", "!no such key")
+}
+
+func TestIdenticalLines(t *testing.T) {
+	s := hireSession(t, "")
+	const event = `{"case":"a","action":"charge","time":"2015-06-01T08:00:00Z"}`
+	const export = "case,action,time\na,charge,2015-06-01 08:00\n"
+	for _, log := range []string{
+		export + "a,credit,2015-06-01 09:00\n" + export,                             // exports that overlap
+		fmt.Sprintf("app: [1435708800.0, %s]\napp: [1435708860.0, %[1]s]\n", event), // Fluent Bit has read a file again
+		event + event, // Firehose has retried
+	} {
+		s.write("log", log)
+		s.says("log check log hire.yaml", 1, "1 event is identical", "--skip-duplicates")
+		s.says("log check log hire.yaml --skip-duplicates", 0, "1 left out by --skip-duplicates")
+	}
+	const step = "id: e.case, action: e.action, time: e.time"
+	writeMapping(s, "", step)
+	s.says("ingest m.yaml --dry-run", 0, "skip_duplicates")
+	writeMapping(s, "skip_duplicates: true", step)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "!identical")
+
+	s.write("log", "case,action,time,by\na,charge,2015-06-01,x\na,credit,2015-06-02,x\na,credit,2015-06-02,y\n")
+	s.says("log check log hire.yaml --skip-duplicates", 0, "3 used")
+	s.write("log", "case,action\na,charge\na,credit\na,credit\n")
+	s.says("log check log hire.yaml", 0, "!identical")
+}
+
+func TestNumbersAsIDs(t *testing.T) {
+	s := hireSession(t, "")
+	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
+	for plain, written := range map[string]string{"3000000": "3e+06", "40000000": "4E7", "51": "51.00", "6100001": "6.100001e6"} {
+		s.write("log", fmt.Sprintf(`{"case":%s,"action":"charge","time":1.4e+09}
+{"case":%s,"action":"return","time":1400000001}`, written, plain))
+		s.says("log check log hire.yaml", 0, "1 of 1 case")
+		s.says("ingest m.yaml --fail-on-deviation", 0)
+		s.says("instance get "+plain, 0, "back")
+	}
+	// An instance that was stored as its number was written gets its steps in both spellings.
+	for written, command := range map[string]string{"7e+06": "ingest m.yaml", "8e6": "replay log --spec hire --continue"} {
+		plain := written[:1] + "000000"
+		s.write("log", fmt.Sprintf(`{"case":%q,"action":"charge","time":1400000000}`, written))
+		s.says(command, 0)
+		s.write("log", fmt.Sprintf(`{"case":%s,"action":"credit","time":1400000001}
+{"case":%s,"action":"return","time":1400000002}`, written, plain))
+		s.says(command, 0)
+		s.says("instance get "+written, 0, "credit", "back")
+		s.says("instance list", 0, "!"+plain)
+	}
+}
+
+func TestMessagesNameTheCause(t *testing.T) {
+	s := hireSession(t, "")
+	for _, tc := range []struct {
+		log    string
+		status int
+		says   string
+	}{
+		{"case,action\nNAN,charge\nNat,charge\nnull,charge\n", 0, "3 of 3 cases"},
+		{`{"case":"null","action":"charge"}`, 0, "1 of 1 case"},
+		{"case,action,note\na,charge,null\nnull,charge,x\n", 3, `case is "null", which stands for a missing value`},
+		{"case,action,time\na,#N/A,2015-06-01\n", 3, `action is "#N/A"`},
+		{`{"case":"a","state":"hired"}{"case":"a","state":{"back":"late"}}`, 3, `state is the object {"back":"late"}`},
+		{`{"case":"a","action":"charge"}{"case":{"$oid":"5f"},"action":"charge"}`, 0, `an object for "case"`},
+		{"documentkey,fieldname,sys_created_on\nk,state,2015-06-01 08:00:00\n", 3, `"fieldname"`}, // ServiceNow
+		{"ParentId,Field,CreatedDate\np,Status,2015-06-01T08:00:00Z\n", 3, `"CreatedDate"`},       // Salesforce
+		{"ref,prop_key,value\n1,status,a\n2,status,b\n", 3, `"prop_key"`},
+		{"@timestamp,@message\n2015-06-01,\"{\"\"case\"\":1}\"\n", 3, `"@message" has JSON`}, // CloudWatch Logs Insights
+	} {
+		s.write("log", tc.log)
+		s.says("log check log hire.yaml", tc.status, tc.says)
+	}
+	s.write("log", "case,action\na,charge\na,credit\n")
+	for _, label := range []string{"credit|extend", "credit, extend", "credit or extend"} {
+		s.write("hire.mmd", "stateDiagram-v2\n[*] --> free\nfree --> hired: charge\nhired --> hired: "+label+"\n")
+		s.says("log check log hire.mmd", 1, "is one action")
+		s.says("spec lint hire.mmd", 0, "is one action")
+	}
+}
