@@ -48,6 +48,9 @@ func (c *checks) past(p *typesv1.Past) {
 		c.add(OverLimit("past", fmt.Sprintf("names %d actions, the limit is %d", n, spec.MaxPastSteps), "send a past for some of them, and then one for the others"))
 		return
 	}
+	if p.FinalAction != "" {
+		c.add(spec.CheckAction("past.final_action", p.FinalAction))
+	}
 	for _, action := range p.Actions {
 		c.add(spec.CheckAction("past.actions", action))
 	}

@@ -140,6 +140,8 @@ const (
 	Proof = 10
 	// Signs: the counts of a rule that limits a sum say which signs its amounts have had.
 	Signs = 10
+	// FinalAction: a past may name an action whose conditions are checked after all its steps.
+	FinalAction = 10
 	// ReadAgain: what a second reading of a source finds counts once.
 	ReadAgain = 10
 	// SelectByDays: all nodes take days in the durations of the expressions that select instances.

@@ -1,9 +1,6 @@
 package ingest
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/spec"
 )
@@ -53,17 +50,6 @@ func (d *Discovery) Entered() map[string]int64 {
 
 // DeletedIn returns the states in which instances were forgotten.
 func (d *Discovery) DeletedIn() []string { return d.deletedIn }
-
-// SeenOnce returns the transitions that only one step took, without beginnings.
-func (d *Discovery) SeenOnce() (rare []spec.Transition) {
-	for t, n := range d.counts {
-		if n.Count == 1 && t.From != "" {
-			rare = append(rare, t)
-		}
-	}
-	slices.SortFunc(rare, func(a, b spec.Transition) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
-	return rare
-}
 
 // Trace adds the transitions of earlier lives, each a list of states in which "" stands for a gap. A record of lives may lack their first
 // states. So it tells where instances begin only if no step has, and only by the commonest of its first states.

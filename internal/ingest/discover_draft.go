@@ -7,8 +7,11 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // Discoveries discover several specifications of a mapping in one run.
@@ -58,4 +61,29 @@ func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Pro
 		draft.Notes = append(draft.Notes, fmt.Sprintf("rules were neither mined from nor checked against %d steps and rows, for which there was no room", d.kept.left))
 	}
 	return draft, nil
+}
+
+// Judge counts the instances that began or took a step, and those of them that deviate from a specification. d must keep instances
+// for rules.
+func (d *Discovery) Judge(s *spec.Specification, now time.Time) (mine.HeldOut, error) {
+	var h mine.HeldOut
+	def, err := compile.Specification(s.Proto())
+	if err != nil {
+		return h, err
+	}
+	judge, err := logcheck.NewPlanJudge(def)
+	if err != nil {
+		return h, err
+	}
+	for i := range d.kept.all {
+		in := d.kept.instance(i, now)
+		if in.Bare() {
+			continue
+		}
+		h.Instances++
+		if mine.Flags(judge.CheckPlan(&in.Plan, in.Until)) {
+			h.Flagged++
+		}
+	}
+	return h, nil
 }

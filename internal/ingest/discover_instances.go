@@ -104,7 +104,7 @@ func (k *keptInstances) find(in *keptInstance, step *spexv1.TransitionRequest, a
 		return
 	}
 	if !past.Continues {
-		in.past = &statev1.PastPart{Actions: past.Actions, OpeningActions: past.OpeningActions}
+		in.past = &statev1.PastPart{Actions: past.Actions, OpeningActions: past.OpeningActions, FinalAction: past.FinalAction}
 	}
 	if k.steps += len(past.Steps); k.steps >= maxKeptSteps {
 		in.past, k.left = nil, k.left+len(past.Steps)

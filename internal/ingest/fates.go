@@ -74,7 +74,7 @@ var doubtFates = map[mapping.DoubtKind]fate{mapping.Edited: edited, mapping.Unkn
 // doubtLocked logs the first doubt with each detail, and returns its entry. A record that cannot be read again has the key of the
 // doubt as its input, so that a mapping which ignores it on purpose ends the doubt.
 func (p *Pipeline) doubtLocked(d *mapping.Doubt, place string, input uint64) entry {
-	if p.Sampling == nil && len(p.noted) < maxReported { // spex attach is still writing its mapping
+	if p.Recorded == nil && len(p.noted) < maxReported { // spex attach is still writing its mapping
 		p.sayOnce("not checked: "+d.Detail, "first", place)
 	}
 	return entry{fate: doubtFates[d.Kind], spec: d.Spec, instance: d.Instance, detail: d.Detail, input: cmp.Or(input, d.Key)}

@@ -43,7 +43,6 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -87,8 +86,8 @@ type Options struct {
 	Look func(source.Place, *spexv1.TransitionRequest) error
 	// Specifications stand for those of a cluster, with Look.
 	Specifications []*typesv1.Specification
-	// Sampling is that of the source, with Look.
-	Sampling *schema.Sampling
+	// Recorded, with Look, is read in the place of the mapping's source. It has a sample of the rows, and some of their changes.
+	Recorded source.Source
 }
 
 // A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
@@ -175,7 +174,7 @@ func New(o Options) (*Pipeline, error) {
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
 	}
-	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Sampling: o.Sampling, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination, options.Comparing = &p.destination, o.Comparing
 	}
@@ -183,6 +182,10 @@ func New(o Options) (*Pipeline, error) {
 		options.Memory = memory{p}
 	}
 	p.joiner = join.New(o.Mapping, output{p}, o.Log)
+	if o.Recorded != nil {
+		p.source = o.Recorded
+		return p, nil
+	}
 	var err error
 	p.source, err = o.Mapping.Open(options)
 	return p, err

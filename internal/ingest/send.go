@@ -59,6 +59,9 @@ func (p *Pipeline) checkCluster(ctx context.Context) error {
 	if err == nil && p.ReadAgain && v.GetClusterFeatureLevel() < feature.Readings {
 		return fmt.Errorf("--read-again needs feature level %d: see 'spex cluster upgrade'", feature.Readings)
 	}
+	if err == nil && len(p.Mapping.AtCommit) > 0 && v.GetClusterFeatureLevel() < feature.FinalAction {
+		return fmt.Errorf("at_commit needs feature level %d: see 'spex cluster upgrade'", feature.FinalAction)
+	}
 	if err == nil && len(p.Mapping.Facts) > 0 && v.GetClusterFeatureLevel() < feature.Past {
 		return fmt.Errorf("once, opening and parent need feature level %d: see 'spex cluster upgrade'", feature.Past)
 	}

@@ -207,7 +207,7 @@ func (p *Pipeline) watch(ctx context.Context) {
 
 // warnOfUnused logs the parts of the mapping that have found nothing so far, each once.
 func (p *Pipeline) warnOfUnused() {
-	if p.Sampling != nil { // a sample need not have all kinds of rows
+	if p.Recorded != nil { // a sample need not have all kinds of rows
 		return
 	}
 	p.mapMu.Lock()

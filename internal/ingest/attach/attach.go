@@ -1,14 +1,14 @@
-// Package attach makes the specifications of spex attach. Package guess says what the tables mean, the pipeline of ingest reads them,
-// and discovery finds and judges transitions and rules. This package only joins them, and keeps the files.
+// Package attach makes the specifications of spex attach. It records a watch, and package guess says what the rows mean. The pipeline
+// of ingest then maps the recording, and discovery finds the transitions and judges the rules. So each rule is tried as it will run.
 package attach
 
 import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
+	"hash/crc32"
+	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -16,7 +16,6 @@ import (
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/termtext"
@@ -25,216 +24,201 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-const (
-	// DeadlineWatch is how long a watch must last before its waits become deadlines and timeouts.
-	DeadlineWatch = time.Hour
-	// chanceSupport is the support that a mined rule needs unless it compares amounts, which seldom agree by chance.
-	chanceSupport = 200
-)
+// DeadlineWatch is how long a watch must last before its waits become deadlines and timeouts.
+const DeadlineWatch = time.Hour
 
-// A Watch takes the steps of a plan's mapping. It is not for concurrent use.
+// One part of the instances in heldOutParts is held out at a time, until enoughHeldOut of the first table are judged.
+const heldOutParts, enoughHeldOut = 5, 150
+
+// A Watch is one that has ended.
 type Watch struct {
-	plan  *guess.Plan
-	specs map[string]*watched
-	// Partial is that of the sample of the existing rows.
-	Partial map[*schema.Table]string
-	// filled has the tables of which a row was seen.
-	filled map[*schema.Table]bool
+	Plan      *guess.Plan
+	Recording *Recording
+	End       time.Time
+	Lasted    time.Duration
+	// Log takes the rows that cannot be mapped.
+	Log *slog.Logger
 }
 
-type watched struct {
-	*guess.Node
-	discovery *ingest.Discovery
-	stays     []guess.Stay
-	// unknown has the actions of which the sample may lack rows.
-	unknown []string
-	rows    int
+// A Result is a mapping with its specifications.
+type Result struct {
+	*guess.Guards
+	Specs []*Spec
+	// Counts are those of mapping the recording.
+	Counts ingest.Counts
 }
-
-// NewWatch takes a plan and its mapping.
-func NewWatch(plan *guess.Plan, m *mapping.Mapping) *Watch {
-	w := &Watch{plan: plan, specs: map[string]*watched{}, filled: map[*schema.Table]bool{}}
-	for _, n := range plan.Nodes {
-		if n.HasInstances() {
-			w.specs[n.Name] = &watched{Node: n, discovery: ingest.NewDiscoveries(m, []string{n.Name}, true)[0], stays: plan.Stays(n)}
-		}
-	}
-	return w
-}
-
-// Taken is that of schema.Sampling.
-func (w *Watch) Taken(sample schema.Sample) {
-	w.Partial = sample.Partial
-	for t, rows := range sample.Rows {
-		w.filled[t] = w.filled[t] || len(rows) > 0
-	}
-	for _, s := range w.specs {
-		s.rows, s.unknown = len(sample.Rows[s.Table]), nil
-		for _, stay := range s.stays {
-			if stay.Of != s.Node && sample.Partial[stay.Of.Table] != "" {
-				s.unknown = append(s.unknown, stay.Action)
-			}
-		}
-	}
-}
-
-// Look is that of ingest.Options.
-func (w *Watch) Look(at source.Place, step *spexv1.TransitionRequest) error {
-	s := w.specs[step.Spec]
-	if s == nil {
-		return nil
-	}
-	w.filled[s.Table] = true
-	for _, stay := range s.stays {
-		if stay.Action == step.Action {
-			w.filled[stay.Of.Table] = true
-		}
-	}
-	if step.Action != "" && step.Once == nil { // no action of the mapping changes a state
-		step.Once = &typesv1.Once{}
-	}
-	if step.Past != nil && len(s.unknown) > 0 {
-		isUnknown := func(action string) bool { return slices.Contains(s.unknown, action) }
-		past := proto.CloneOf(step.Past)
-		past.Actions, past.OpeningActions = slices.DeleteFunc(past.Actions, isUnknown), slices.DeleteFunc(past.OpeningActions, isUnknown)
-		past.Steps, step.Past = slices.DeleteFunc(past.Steps, func(earlier *typesv1.PastStep) bool { return isUnknown(earlier.Action) }), past
-	}
-	return ingest.Discoveries{s.discovery}.Look(at, step)
-}
-
-// IsEmpty reports whether the rows of a node are steps, and none was seen. Nothing is known of such a table, so it gives no rule.
-func (w *Watch) IsEmpty(n *guess.Node) bool { return n.Role != guess.Passage && !w.filled[n.Table] }
 
 // A Spec is the specification of a table.
 type Spec struct {
 	*mine.Draft
-	Node *guess.Node
+	Guard *guess.Guard
 	// Rows counts the existing rows of the sample, and Changes the beginnings and changes of state that were watched.
 	Rows    int
 	Changes int64
-	// SeenOnce has the transitions that rest on one step, which may have been a fault.
-	SeenOnce []spec.Transition
-	// Limits has the actions that only some states allow.
-	Limits []Limit
-	// Anywhere has the changes of amounts that every state allows.
-	Anywhere []guess.Stay
+
+	// learned has the instances that the draft is made from, and heldOut the others.
+	learned, heldOut *ingest.Discovery
 }
 
-// A Limit is an action with the states that allow it, which may be none.
-type Limit struct {
-	guess.Stay
-	States []string
-}
-
-// Specs ends the watch. It has the plan forgo the tables of which no row was seen, and returns them too.
-func (w *Watch) Specs(ctx context.Context, now time.Time, lasted time.Duration) (specs []Spec, unseen []*guess.Node, err error) {
-	for _, n := range slices.Clone(w.plan.Nodes) {
-		if s := w.specs[n.Name]; s == nil || s.discovery.HasStates() || !slices.Contains(w.plan.Nodes, n) {
-			continue
-		} else if n.Parent == nil {
-			return nil, nil, fmt.Errorf("%s has no rows, and none came: run this again while the application is in use", n.Table)
-		}
-		w.plan.Forgo(n)
-		unseen = append(unseen, n)
+// Draft returns the mapping and the specifications. It may be called once.
+func (w Watch) Draft(ctx context.Context) (*Result, error) {
+	if err := w.Plan.Observe(w.Recording.watch()); err != nil {
+		return nil, err
 	}
-	seen := map[*guess.Node]guess.Seen{}
-	for _, n := range slices.Backward(w.plan.Nodes) { // what a child does bears on its owner
-		if !n.HasInstances() {
-			continue
+	promises, err := w.promises(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := w.play(ctx, func(string) bool { return false }, w.Log)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range r.Specs {
+		if err := w.draft(ctx, s, promises[s.Guard.Name]); err != nil {
+			return nil, err
 		}
-		s, err := w.spec(ctx, w.specs[n.Name], seen, now, lasted)
+	}
+	return r, nil
+}
+
+// promises makes drafts without some instances, and judges those instances by them.
+func (w Watch) promises(ctx context.Context) (map[string]mine.HeldOut, error) {
+	sums := map[string]mine.HeldOut{}
+	for part := range uint32(heldOutParts) {
+		if len(w.Recording.commits) == 0 || sums[w.Plan.Nodes[0].Name].Instances >= enoughHeldOut {
+			break
+		}
+		isHeldOut := func(id string) bool { return crc32.ChecksumIEEE([]byte(id))%heldOutParts == part }
+		r, err := w.play(ctx, isHeldOut, slog.New(slog.DiscardHandler))
 		if err != nil {
-			return nil, nil, fmt.Errorf("the specification of %s: %w", n.Table, err)
+			return nil, err
 		}
-		specs = slices.Insert(specs, 0, s)
+		for _, s := range r.Specs {
+			if !s.learned.HasStates() {
+				continue
+			}
+			if err := w.draft(ctx, s, mine.HeldOut{}); err != nil {
+				return nil, err
+			}
+			judged, err := s.heldOut.Judge(s.Spec, w.End)
+			if err != nil {
+				return nil, err
+			}
+			sum := sums[s.Guard.Name]
+			sums[s.Guard.Name] = mine.HeldOut{Instances: sum.Instances + judged.Instances, Flagged: sum.Flagged + judged.Flagged}
+		}
 	}
-	return specs, unseen, nil
+	return sums, nil
 }
 
-func (w *Watch) spec(ctx context.Context, s *watched, seen map[*guess.Node]guess.Seen, now time.Time, lasted time.Duration) (out Spec, err error) {
-	d := s.discovery
-	out = Spec{Node: s.Node, Rows: s.rows}
+// play finds the rules, and maps the recording for them. The specifications have no drafts yet.
+func (w Watch) play(ctx context.Context, isHeldOut func(id string) bool, log *slog.Logger) (*Result, error) {
+	r := &Result{Guards: w.Plan.Guards(isHeldOut)}
+	m, err := mapping.Parse("the mapping", r.Mapping())
+	if err != nil {
+		return nil, fmt.Errorf("%w: leave the table out with --without, or name other columns", err)
+	}
+	byName := map[string]*Spec{}
+	for _, g := range r.All {
+		both := ingest.NewDiscoveries(m, []string{g.Name, g.Name}, true)
+		byName[g.Name] = &Spec{Guard: g, learned: both[0], heldOut: both[1]}
+		r.Specs = append(r.Specs, byName[g.Name])
+	}
+	look := func(at source.Place, step *spexv1.TransitionRequest) error {
+		s := byName[step.Spec]
+		if s == nil {
+			return nil
+		}
+		s.prepare(step)
+		if isHeldOut(step.Id) {
+			return ingest.Discoveries{s.heldOut}.Look(at, step)
+		}
+		return ingest.Discoveries{s.learned}.Look(at, step)
+	}
+	pipeline, err := ingest.New(ingest.Options{Mapping: m, Log: log, Look: look, Recorded: playback{w.Recording}})
+	if err != nil {
+		return nil, err
+	}
+	err = pipeline.Run(ctx)
+	r.Counts = pipeline.Counts()
+	return r, err
+}
+
+// prepare tells a discovery that no action changes a state, and that the sums of a table are unknown if the sample lacks its rows.
+func (s *Spec) prepare(step *spexv1.TransitionRequest) {
+	if step.Snapshot {
+		s.Rows++
+	}
+	if step.Action != "" && step.Once == nil {
+		step.Once = &typesv1.Once{}
+	}
+	if step.Past == nil {
+		return
+	}
+	isUnknown := func(action string) bool {
+		return slices.ContainsFunc(s.Guard.Stays, func(stay guess.Stay) bool { return stay.Action == action && stay.Of.Partial() != "" })
+	}
+	past := proto.CloneOf(step.Past)
+	past.Actions = slices.DeleteFunc(past.Actions, isUnknown)
+	past.OpeningActions = slices.DeleteFunc(past.OpeningActions, isUnknown)
+	past.Steps = slices.DeleteFunc(past.Steps, func(earlier *typesv1.PastStep) bool { return isUnknown(earlier.Action) })
+	step.Past = past
+}
+
+// draft sets the Draft of a specification.
+func (w Watch) draft(ctx context.Context, s *Spec, promise mine.HeldOut) error {
+	d := s.learned
+	g := s.Guard
 	entered := d.Entered()
-	for n := range maps.Values(entered) {
-		out.Changes += n
+	for _, n := range entered {
+		s.Changes += n
 	}
-	if s.History != nil {
-		d.Trace(s.History.Lives)
+	if g.History != nil {
+		d.Trace(g.History.Lives)
 	}
-	out.SeenOnce = d.SeenOnce()
-	d.Advice.Doubts = func(r mine.Rule) bool { return isDoubtful(r, lasted) }
-	d.Advice.Drops = func(r mine.Rule) bool { // how often an amount changes says nothing
-		// The sum of the added lines is that of the present ones only until one is changed.
-		return slices.ContainsFunc(s.stays, func(stay guess.Stay) bool {
-			return (stay.IsEdit() || w.IsEmpty(stay.Of)) && strings.Contains(r.Require, stay.Action)
-		}) || slices.ContainsFunc(d.Advice.Ignored, func(action string) bool {
-			return slices.Contains(r.Expect, action) || strings.Contains(r.Require, "count."+action)
-		})
-	}
-	for _, stay := range s.stays {
-		if !stay.IsEvent() || w.IsEmpty(stay.Of) {
-			d.Advice.Ignored = append(d.Advice.Ignored, stay.Action)
+	advice := &d.Advice
+	advice.OnlyTimes = true
+	advice.HeldOut = &promise
+	advice.Doubts = func(mine.Rule) bool { return w.Lasted < DeadlineWatch }
+	for _, stay := range g.Stays {
+		if !stay.IsEvent() {
+			advice.Ignored = append(advice.Ignored, stay.Action)
 		}
 	}
-	d.Advice.Stays = func(def *spec.Specification, counts map[string]map[string]int64) (stays []spec.Stay) {
-		own := guess.Seen{States: def.States(), Transitions: def.Transitions, Entered: entered, Stays: counts}
-		if !slices.ContainsFunc(def.Transitions, func(t spec.Transition) bool { return t.From == def.InitialState && t.Action != spec.Internal }) && len(own.States) > 1 {
-			own.States = slices.DeleteFunc(own.States, func(state string) bool { return state == def.InitialState && entered[state] == 0 }) // no row has it
-		}
-		seen[s.Node] = own
-		s.AddStates(own.States)
-		s.Watched(own, d.DeletedIn())
-		hint := func(r guess.Rule) {
-			if !w.IsEmpty(r.Of) {
-				d.Advice.Hints = append(d.Advice.Hints, mine.Hint{Rule: r.Rule, Numbers: []string{"amount"}, Needs: r.Needs, OneIn: r.OneIn, With: r.With})
-			}
-		}
-		for _, r := range w.plan.Rules(s.Node, def.Actions()) {
-			hint(r)
-		}
-		fixed := slices.DeleteFunc(slices.Clone(own.States), func(state string) bool { return !slices.Contains(def.Actions(), state) })
-		for _, stay := range s.stays {
-			states := own.States
-			if !w.IsEmpty(stay.Of) {
-				states = w.plan.Allowed(stay, own, seen[stay.Of])
-				fixed = slices.DeleteFunc(fixed, func(state string) bool { return stay.IsEdit() && slices.Contains(states, state) })
-			}
-			if len(states) == len(own.States) || len(states) == 0 && stay.IsEvent() {
-				states = nil
-				if !stay.IsEvent() && stay.Action != guess.ChangeAmount && !w.IsEmpty(stay.Of) {
-					out.Anywhere = append(out.Anywhere, stay)
-				}
-			} else if out.Limits = append(out.Limits, Limit{stay, states}); len(states) == 0 {
-				hint(guess.Rule{Of: stay.Of, OneIn: 100, Rule: spec.Rule{
-					Name: "no-" + strings.ReplaceAll(stay.Action, "_", "-"), Actions: []string{stay.Action}, Require: "data.amount == 0", Description: stay.Never,
-				}})
-			}
-			stays = append(stays, spec.Stay{Actions: []string{stay.Action}, States: states})
-		}
-		if r, ok := w.plan.LinesRule(s.Node, fixed); ok {
-			hint(r)
+	advice.Drops = func(r mine.Rule) bool {
+		return slices.ContainsFunc(r.Expect, func(action string) bool { return slices.Contains(advice.Ignored, action) })
+	}
+	advice.Stays = func(def *spec.Specification, counts map[string]map[string]int64) (stays []spec.Stay) {
+		g.Settle(guess.Steps{States: statesOfRows(def, entered), Transitions: def.Transitions, Entered: entered, Stays: counts, DeletedIn: d.DeletedIn()})
+		advice.Hints = g.Hints
+		for _, stay := range g.Stays {
+			stays = append(stays, spec.Stay{Actions: []string{stay.Action}, States: stay.States})
 		}
 		return stays
 	}
-	if out.Draft, err = d.Draft(ctx, now, nil); err != nil {
-		return out, err
+	draft, err := d.Draft(ctx, w.End, nil)
+	if err != nil {
+		return fmt.Errorf("the specification of %s: %w", g.Table, err)
 	}
-	out.Text = s.explained(out.Text)
-	return out, nil
+	draft.Text = explained(draft.Text, g.Stays)
+	s.Draft = draft
+	return nil
 }
 
-// isDoubtful reports whether a mined rule is to be only a comment. Each rule that holds by chance raises false alarms.
-func isDoubtful(r mine.Rule, lasted time.Duration) bool {
-	if r.Require == "" {
-		return lasted < DeadlineWatch
+// statesOfRows leaves out an initial state that only stands before those in which rows begin.
+func statesOfRows(def *spec.Specification, entered map[string]int64) []string {
+	states := def.States()
+	leaves := func(t spec.Transition) bool { return t.From == def.InitialState && t.Action != spec.Internal }
+	if len(states) == 1 || entered[def.InitialState] > 0 || slices.ContainsFunc(def.Transitions, leaves) {
+		return states
 	}
-	return r.Support < chanceSupport && !(strings.Contains(r.Require, "sum.") && strings.Contains(r.Require, " == "))
+	return slices.DeleteFunc(states, func(state string) bool { return state == def.InitialState })
 }
 
 // explained adds to the line of each stay what it means.
-func (s *watched) explained(text []byte) (out []byte) {
+func explained(text []byte, stays []guess.Stay) (out []byte) {
 	for line := range bytes.Lines(text) {
-		for _, stay := range s.stays {
+		for _, stay := range stays {
 			if bytes.HasPrefix(line, []byte("  - {action: "+stay.Action+", in: ")) {
 				line = fmt.Appendf(nil, "%s  # %s\n", bytes.TrimSuffix(line, []byte("\n")), termtext.Visible(stay.Means))
 			}

@@ -28,6 +28,9 @@ func (d *Dir) Mapping() string { return filepath.Join(d.Path, "mapping.yaml") }
 // Prepare returns the path of the SQL that prepares the database.
 func (d *Dir) Prepare() string { return filepath.Join(d.Path, "prepare.sql") }
 
+// Report returns the path of all that was found, for people.
+func (d *Dir) Report() string { return filepath.Join(d.Path, "report.txt") }
+
 // Spec returns the path of a specification.
 func (d *Dir) Spec(name string) string { return filepath.Join(d.Path, "specs", name+".yaml") }
 
@@ -95,10 +98,10 @@ func exists(path string) bool {
 }
 
 // WriteAll writes the mapping and the specifications. It removes those of earlier runs that nobody has edited.
-func (d *Dir) WriteAll(mapping []byte, specs []Spec) error {
+func (d *Dir) WriteAll(mapping []byte, specs []*Spec) error {
 	stale := d.Specs()
 	for _, s := range specs {
-		path := d.Spec(s.Node.Name)
+		path := d.Spec(s.Guard.Name)
 		if err := d.Write(path, s.Text); err != nil {
 			return err
 		}

@@ -2,236 +2,231 @@ package guess
 
 import (
 	"cmp"
-	"maps"
+	"fmt"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spexio/spex/internal/ingest/schema"
 )
 
-// maxCandidates bounds the columns whose pairs are tried.
-const maxCandidates = 24
+// maxColumns and maxProducts bound the measures of a table, so that a step has room for all of them.
+const maxColumns, maxProducts = 12, 3
 
 var (
-	totalWords  = vocabularyOf("total amount grandtotal")
-	amountWords = vocabularyOf("subtotal price sum cost fee cent value principal shipping postage tax")
-	// neutralWords do not change what an amount is of.
-	neutralWords = vocabularyOf("grand cent minor in unit")
-	withTax      = regexp.MustCompile(`gross|(with|incl|including)_(tax|vat)`)
-	// Columns with countWords are no money, and those with mirrorWords follow the payments.
-	countWords  = vocabularyOf("id count quantity qty rate percent percentage weight number item attempt time second ms byte size page")
-	mirrorWords = vocabularyOf("paid payment received captured charged refunded due outstanding remaining balance authorized")
-	// An integer whose name ends with one of keyWords names a row or a kind.
-	keyWords = vocabularyOf("identifier ident key fk pk uid ref reference code no nr type kind category class group rule list account currency method")
-	// A total may exceed its lines by columns with extraWords, and fall short of them by those with rebateWords.
-	extraWords  = vocabularyOf("tax vat shipping postage freight delivery fee surcharge tip")
-	rebateWords = vocabularyOf("discount rebate promo coupon voucher adjustment")
-	refundWords = vocabularyOf("refund chargeback credit reimbursement")
+	totalWords    = vocabularyOf("total amount")
+	amountWords   = vocabularyOf("total amount subtotal price cost fee cent minor value principal balance")
+	quantityWords = vocabularyOf("quantity qty")
+	refundWords   = vocabularyOf("refund refunded chargeback")
+	limitWords    = vocabularyOf("max maximum limit capacity")
 )
 
-// An Amount is the sum or the product of some columns.
-type Amount struct {
-	Columns []string
-	Product bool
-	// Plain is set if its name or the sample leaves no doubt that it is the whole amount of its row.
-	Plain bool
-
-	// candidates has the columns that may be money, the likeliest first. It is empty if an option has chosen.
-	candidates []string
-	// voidIn has the states in which it may no longer be what was paid. It is nil if the table has no payments.
-	voidIn map[string]bool
+// A measure is a number that each row has: a column, or the sum or the product of some.
+type measure struct {
+	columns []string
+	product bool
+	// main is set for the chief amount of a table, major for one that is worth guarding, and level for one such as a running balance.
+	main, major, level bool
 }
 
-// Exists reports whether the table has an amount.
-func (a Amount) Exists() bool { return len(a.Columns) > 0 }
-
-// String returns the amount as its option has it.
-func (a Amount) String() string {
-	if a.Product {
-		return strings.Join(a.Columns, "*")
+// String returns the measure as its option has it.
+func (m *measure) String() string {
+	if m.product {
+		return strings.Join(m.columns, "*")
 	}
-	return strings.Join(a.Columns, "+")
+	return strings.Join(m.columns, "+")
 }
 
-func parseAmount(text string) Amount {
-	a := Amount{Product: strings.Contains(text, "*"), Plain: true}
+// name is that of its field.
+func (m *measure) name() string {
+	return strings.NewReplacer("*", "_times_", "+", "_plus_").Replace(m.String())
+}
+
+func parseAmount(text string) *measure {
+	m := &measure{product: strings.Contains(text, "*"), main: true, major: true}
 	for column := range strings.SplitSeq(strings.ReplaceAll(text, "*", "+"), "+") {
-		a.Columns = append(a.Columns, strings.TrimSpace(column))
+		m.columns = append(m.columns, strings.TrimSpace(column))
 	}
-	return a
+	return m
 }
 
-func isNumber(c schema.Column) bool {
-	return (c.Kind == schema.Integer || c.Kind == schema.Decimal) && !c.Generated
-}
-
-func quantityOf(t *schema.Table) string {
-	for _, c := range t.Columns {
-		if isNumber(c) && len(besides(c.Name, vocabularyOf("quantity qty ordered"))) == 0 && plain(c.Name) != "ordered" {
-			return c.Name
-		}
-	}
-	return ""
-}
-
-// mayBeMoney reports whether a column is a number that is neither a key nor a count.
-func (p *Plan) mayBeMoney(t *schema.Table, c schema.Column) bool {
-	isKey := slices.Contains(t.Key, c.Name) || c.Kind == schema.Integer && keyWords.ends(c.Name) ||
-		slices.ContainsFunc(p.keys[t], func(k schema.ForeignKey) bool { return slices.Contains(k.Columns, c.Name) })
-	return isNumber(c) && !isKey && !slices.ContainsFunc(besides(c.Name, words(t.Name)), countWords.has)
-}
-
-// isNamed reports whether a column has the name of an amount.
-func isNamed(name string) bool { return totalWords.in(name) || amountWords.in(name) }
-
-// OtherAmounts returns the columns of a node that look like amounts, and that the mapping does not read.
-func (p *Plan) OtherAmounts(n *Node) []string {
-	return columnNames(n.Table, func(c schema.Column) bool {
-		return p.mayBeMoney(n.Table, c) && (isNamed(c.Name) || rebateWords.in(c.Name)) && !slices.Contains(n.Amount.Columns, c.Name)
-	})
-}
-
-// amount guesses by names.
-func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
-	if chosen, ok := p.chosen[flagAmount][t]; ok && chosen == None {
-		return a
-	} else if ok {
-		return parseAmount(chosen)
-	}
-	own := vocabulary(words(t.Name))
-	// doubt is 0 for "total" and for "amount_cents", and grows with each word that narrows it.
-	doubt := func(name string) int {
-		n := 2 * len(besides(withTax.ReplaceAllString(plain(name), ""), totalWords, neutralWords, own))
-		if !totalWords.in(name) && !(vocabulary{"price", "subtotal"}).in(name) {
-			n++
-		}
-		return n
-	}
-	numbers := columnNames(t, func(c schema.Column) bool {
-		return p.mayBeMoney(t, c) && !slices.ContainsFunc(besides(c.Name, own), mirrorWords.has)
-	})
-	a.candidates = slices.DeleteFunc(slices.Clone(numbers), func(name string) bool { return !isNamed(name) })
-	if len(a.candidates) == 0 {
-		if quantity := quantityOf(t); isLine && quantity != "" {
-			a.Columns = []string{quantity}
-		}
-		return a
-	}
-	slices.SortStableFunc(a.candidates, func(x, y string) int {
-		return cmp.Or(doubt(x)-doubt(y), len(withTax.FindString(plain(y)))-len(withTax.FindString(plain(x))))
-	})
-	best := a.candidates[0]
-	a.Columns, a.Plain = []string{best}, doubt(best) == 0
-	price := slices.IndexFunc(a.candidates, func(name string) bool {
-		return (vocabulary{"price", "unit"}).in(name) && !(vocabulary{"total"}).in(name)
-	})
-	if quantity := quantityOf(t); isLine && quantity != "" && price >= 0 && (doubt(best) > 0 || best == a.candidates[price]) {
-		a.Columns, a.Product = []string{quantity, a.candidates[price]}, true
-	}
-	a.candidates = append(a.candidates, slices.DeleteFunc(numbers, isNamed)...)
-	a.candidates = a.candidates[:min(len(a.candidates), maxCandidates)]
-	return a
-}
-
-// of is only for comparing candidates, so it need not be exact.
-func (a Amount) of(row schema.Row) (value float64) {
-	for i, c := range a.Columns {
-		term, _ := strconv.ParseFloat(row[c], 64) // null counts as 0
-		if a.Product && i > 0 {
-			value *= term
+func (m *measure) of(row schema.Row) float64 {
+	value := numberIn(row, m.columns[0])
+	for _, c := range m.columns[1:] {
+		if m.product {
+			value *= numberIn(row, c)
 		} else {
-			value += term
+			value += numberIn(row, c)
 		}
 	}
 	return value
 }
 
-// isRefund reports whether the rows of a node give money back.
-func (n *Node) isRefund() bool { return refundWords.in(n.Table.Name) }
-
-// isMoney reports whether each row of a node moves an amount once.
-func (n *Node) isMoney() bool {
-	return n.Parent != nil && n.Role == Event && n.Amount.Exists() && !eventWords.ends(n.Table.Name)
+// expression is "of" in the language of mappings.
+func (m *measure) expression(t *schema.Table, row string) string {
+	var terms []string
+	for _, c := range m.columns {
+		term := field(row, c)
+		if !t.Column(c).NotNull {
+			term = fmt.Sprintf("(%s == null ? 0 : %[1]s)", term)
+		}
+		terms = append(terms, term)
+	}
+	if m.product {
+		return strings.Join(terms, " * ")
+	}
+	return strings.Join(terms, " + ")
 }
 
-// refineAmount takes the column, or the sum of two, that the payments of a row come to most often.
-func (p *Plan) refineAmount(n *Node) {
-	options := []Amount{n.Amount}
-	for _, a := range n.Amount.candidates {
-		options = append(options, Amount{Columns: []string{a}})
-	}
-	for i, a := range n.Amount.candidates {
-		for _, b := range n.Amount.candidates[i+1:] {
-			options = append(options, Amount{Columns: columnNames(n.Table, func(c schema.Column) bool { return c.Name == a || c.Name == b })})
+// isInexact reports whether an application must round a measure, or adds it in floating point.
+func (n *Node) isInexact(m *measure) bool {
+	fractions := 0
+	for _, c := range m.columns {
+		if kind := n.Table.Column(c).Type; kind == "real" || kind == "double precision" {
+			return true
+		}
+		if slices.ContainsFunc(n.seen.latest, func(row schema.Row) bool { return math.Mod(numberIn(row, c), 1) != 0 }) {
+			fractions++
 		}
 	}
-	best := 0
-	for _, child := range p.Nodes {
-		if !child.isMoney() || child.isRefund() || child.Owner() != n || n.Role == Line {
-			continue
+	return m.product && fractions > 1
+}
+
+// isAmount reports whether the type or the name of a column suggests an amount of money or of goods.
+func isAmount(c schema.Column) bool {
+	isNamed := (amountWords.in(c.Name) || quantityWords.in(c.Name)) && !keyWords.ends(c.Name)
+	return !c.Generated && (c.Kind == schema.Decimal || c.Kind == schema.Integer && isNamed)
+}
+
+// numbersOf returns the columns with numbers that name nothing.
+func (p *Plan) numbersOf(n *Node) []string {
+	t := n.Table
+	chosen, isChosen := p.chosen[flagAmount][t]
+	if chosen == None {
+		return nil
+	}
+	return columnNames(t, func(c schema.Column) bool {
+		if isChosen && slices.Contains(parseAmount(chosen).columns, c.Name) {
+			return true
 		}
-		paid := p.sums(child)
-		for _, a := range options {
-			matches := 0
-			for _, row := range p.sample.Rows[n.Table] {
-				if sum := paid[valuesOf(row, n.Table.Key)]; sum != 0 && math.Abs(a.of(row)-sum) < 1e-6 {
-					matches++
-				}
+		_, refers := p.referenceBy(t, c.Name)
+		isKey := refers || slices.Contains(t.Key, c.Name) || slices.Contains(n.columns, c.Name)
+		names := keyWords.ends(c.Name) || kindWords.ends(c.Name) || statusScore(t, c) > 0
+		isCount := c.Kind == schema.Integer && !c.Generated && !bookkeepingWords.in(c.Name)
+		return !isKey && !names && (isAmount(c) || isCount)
+	})
+}
+
+// Amount returns the chief amount of a node, or "".
+func (n *Node) Amount() string {
+	if m := n.main(); m != nil {
+		return m.String()
+	}
+	return ""
+}
+
+func (n *Node) main() *measure {
+	if len(n.measures) == 0 || !n.measures[0].main {
+		return nil
+	}
+	return n.measures[0]
+}
+
+// isLine reports whether the rows of a node come and go as the items of a cart do.
+func (n *Node) isLine() bool {
+	isNamed := vocabularyOf("line item").ends(n.Table.Name) || slices.ContainsFunc(n.numbers, quantityWords.in)
+	return len(n.state) == 0 && isNamed
+}
+
+// chooseMeasures puts the chief amount first: that with the plainest name, or else the largest.
+func (p *Plan) chooseMeasures(n *Node) {
+	columns := without(n.numbers, n.StateColumns())
+	sizes := map[string]float64{}
+	for _, row := range n.seen.latest {
+		for _, c := range columns {
+			sizes[c] += math.Abs(numberIn(row, c)) / float64(len(n.seen.latest))
+		}
+	}
+	doubt := func(c string) int {
+		switch {
+		case sizes[c] == 0:
+			return 3
+		case len(besides(c, totalWords, words(n.Table.Name), vocabularyOf("grand cent minor in"))) == 0:
+			return 0
+		case isAmount(*n.Table.Column(c)):
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(columns, func(a, b string) int { return cmp.Or(doubt(a)-doubt(b), cmp.Compare(sizes[b], sizes[a])) })
+	columns = columns[:min(len(columns), maxColumns)]
+	for _, c := range columns {
+		varies := len(distinct(n.seen.latest, c)) > maxUnnamed
+		n.measures = append(n.measures, &measure{columns: []string{c}, major: isAmount(*n.Table.Column(c)) || varies, level: n.isLevel(c, columns)})
+	}
+	n.addProducts(columns, sizes)
+
+	var main *measure
+	if i := slices.IndexFunc(n.measures, func(m *measure) bool { return m.major && !m.level }); i >= 0 {
+		main = n.measures[i]
+	}
+	for _, m := range n.measures {
+		isOfPrice := main != nil && m.product && m.columns[1] == main.String()
+		if isOfPrice && quantityWords.in(m.columns[0]) && vocabularyOf("price unit").in(m.columns[1]) && !(vocabulary{"total"}).in(m.columns[1]) {
+			main = m
+		}
+	}
+	if chosen, ok := p.chosen[flagAmount][n.Table]; ok && chosen != None {
+		main = parseAmount(chosen)
+	}
+	if main != nil {
+		main.main = true
+		main.major = true
+		others := where(n.measures, func(m *measure) bool { return m.String() != main.String() })
+		n.measures = append([]*measure{main}, others[:min(len(others), maxColumns+maxProducts-1)]...)
+	}
+}
+
+// addProducts adds those of a small factor, such as a quantity or a number of nights, and what may be a price.
+func (n *Node) addProducts(columns []string, sizes map[string]float64) {
+	const largestFactor = 50
+	var products []*measure
+	for _, factor := range columns {
+		isFactor := quantityWords.in(factor) || !amountWords.in(factor) && sizes[factor] < largestFactor
+		for _, price := range columns {
+			isPrice := price != factor && !quantityWords.in(price) && sizes[price] > 0
+			if isFactor && isPrice && sizes[factor] >= 1 {
+				products = append(products, &measure{columns: []string{factor, price}, product: true})
 			}
-			if matches > best && 2*matches > len(paid) {
-				best, n.Amount.Columns, n.Amount.Plain = matches, a.Columns, true
+		}
+	}
+	fit := func(m *measure) (score int) {
+		for _, suggests := range []bool{quantityWords.in(m.columns[0]), vocabularyOf("price unit rate").in(m.columns[1]), sizes[m.columns[1]] > sizes[m.columns[0]]} {
+			if suggests {
+				score++
 			}
 		}
-		p.findVoid(n, paid)
+		return score
 	}
+	products = where(products, func(m *measure) bool { return fit(m) > 0 })
+	slices.SortStableFunc(products, func(a, b *measure) int { return fit(b) - fit(a) })
+	n.measures = append(n.measures, products[:min(len(products), maxProducts)]...)
 }
 
-// findVoid looks at the rows that were paid and then called off, since some programs set their amounts to 0.
-func (p *Plan) findVoid(n *Node, paid map[string]float64) {
-	if n.Amount.voidIn == nil {
-		n.Amount.voidIn = map[string]bool{}
-	}
-	for _, row := range p.sample.Rows[n.Table] {
-		if state, sum := n.Status.stateOf(row[n.Status.Column]), paid[valuesOf(row, n.Table.Key)]; sum != 0 && means(state, undoneWords) {
-			n.Amount.voidIn[state] = n.Amount.voidIn[state] || n.Amount.of(row) < sum-1e-6
-		}
-	}
-	n.AddStates(slices.Collect(maps.Keys(p.states(n))))
-}
-
-// AddStates takes states that the sample may have lacked.
-func (n *Node) AddStates(states []string) {
-	for _, state := range states {
-		if _, known := n.Amount.voidIn[state]; !known && n.Amount.voidIn != nil && means(state, undoneWords) {
-			n.Amount.voidIn[state] = true
-		}
-	}
-}
-
-// sums adds the amounts of the rows that count, by the keys of their owners.
-func (p *Plan) sums(child *Node) map[string]float64 {
-	sums := map[string]float64{}
-	for _, row := range p.sample.Rows[child.Table] {
-		if child.Status == nil || slices.Contains(child.Counts, child.Status.stateOf(row[child.Status.Column])) {
-			sums[valuesOf(row, child.Columns)] += child.Amount.of(row)
-		}
-	}
-	for n := child; ; n = n.Parent {
-		onward := n.Parent.Columns
-		if n.Parent.Status != nil {
-			onward = n.Parent.Table.Key
-		}
-		above := map[string]float64{}
-		for _, row := range p.sample.Rows[n.Parent.Table] {
-			if sum, ok := sums[valuesOf(row, n.Targets)]; ok {
-				above[valuesOf(row, onward)] += sum
+// isLevel reports whether a column of a child tells how things stand: from one row of a parent to the next, it moves by another column.
+func (n *Node) isLevel(column string, others []string) bool {
+	pairs, explained := 0, 0
+	for _, rows := range groupedBy(n.seen.latest, n.columns) {
+		for i := 1; i < len(rows); i++ {
+			step := math.Abs(numberIn(rows[i], column) - numberIn(rows[i-1], column))
+			explains := func(other string) bool {
+				return other != column && math.Abs(math.Abs(numberIn(rows[i], other))-step) < 1e-6
+			}
+			pairs++
+			if step > 0 && slices.ContainsFunc(others, explains) {
+				explained++
 			}
 		}
-		if sums = above; n.Parent.Status != nil {
-			return sums
-		}
 	}
+	return pairs >= few && 5*explained >= 4*pairs
 }

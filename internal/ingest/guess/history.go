@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/internal/ingest/schema"
 )
 
 var (
-	historyWords = vocabularyOf("history historical log audit event transition change version revision trail timeline activity")
+	historyWords = vocabularyOf("history historical log audit event transition change version revision trail timeline activity journal")
 	fromWords    = vocabularyOf("from old previous prev before")
 	toWords      = vocabularyOf("to new next after")
 )
@@ -28,6 +29,11 @@ type History struct {
 
 	// The columns of an entry have the values of the targets of its row.
 	columns, targets []string
+	rows             []schema.Row
+	// node is nil if another table lies between the entries and their rows.
+	node *Node
+	// partial says why the sample lacks entries.
+	partial string
 	// order has the columns that sort the entries.
 	order []string
 	// readings has the ways in which an entry may name states, and kinds the columns that may say what it is about.
@@ -38,46 +44,72 @@ type History struct {
 // A reading is a column with the new state and maybe one with the old, or a column with JSON.
 type reading struct{ from, to, document string }
 
-// histories returns the tables that may have the history of a node.
-func (p *Plan) histories(n *Node) (all []*History) {
+// findHistories samples the tables that may have the history of a node.
+func (p *Plan) findHistories(n *Node) {
 	chosen, isChosen := p.chosen[flagHistory][n.Table]
 	named, _ := p.named(n.Table, chosen) // it has been checked
 	for _, t := range p.tables {
-		own := besides(t.Name, words(n.Table.Name))
-		isLog := slices.ContainsFunc(own, func(w string) bool {
-			return historyWords.has(w) || statusWords.has(w) || strings.HasPrefix(w, "historical")
-		})
-		if _, refused := p.chosen[flagWithout][t]; t == n.Table || refused || isChosen && t != named || !isChosen && !isLog {
+		_, refused := p.chosen[flagWithout][t]
+		wanted := t == named || !isChosen && isLog(t, n.Table)
+		if t == n.Table || refused || !wanted {
 			continue
 		}
-		h := &History{Table: t, targets: n.Table.Key}
-		if k, ok := p.keyTo(t, n.Table); ok {
-			h.columns, h.targets = k.Columns, k.Targets
-		} else if h.columns = looseKey(t, n.Table, isChosen); h.columns == nil {
+		links := p.links(t, n)
+		if isCopy(t, n.Table, isChosen) {
+			links = append(links, link{columns: n.Table.Key, targets: n.Table.Key})
+		}
+		log := p.follow(t, n, links)
+		if log == nil {
 			continue
 		}
-		if h.describe(); len(h.readings) > 0 {
-			all = append(all, h)
+		p.addHistory(n, log, log)
+		for _, details := range p.tables { // an entry may have a row for each column that it changes
+			if details == t || !isLog(details, n.Table) {
+				continue
+			}
+			if found := p.follow(details, log, p.links(details, log)); found != nil {
+				p.addHistory(n, log, found)
+			}
 		}
 	}
-	return all
 }
 
-// looseKey returns the columns by which a log names rows without a foreign key: as a copy of their table, or with a type and an id.
-func looseKey(log, of *schema.Table, chosen bool) []string {
-	own := words(of.Name)
-	if (chosen || len(own) > 0 && strings.Contains(plain(log.Name), own[len(own)-1])) && !slices.Equal(log.Key, of.Key) &&
-		!slices.ContainsFunc(of.Key, func(c string) bool { return log.Column(c) == nil || log.Column(c).Kind != of.Column(c).Kind }) {
-		return of.Key
-	}
-	for _, c := range log.Columns {
-		stem, isID := strings.CutSuffix(plain(c.Name), "_id")
-		if isID && len(of.Key) == 1 && (c.Kind == schema.Text || c.Kind == of.Column(of.Key[0]).Kind) && !(vocabulary{"user", "actor", "causer", "associated"}).has(stem) &&
-			slices.ContainsFunc(log.Columns, func(o schema.Column) bool { return plain(o.Name) == stem+"_type" }) {
-			return []string{c.Name}
+// addHistory takes a log of a node, and the table with its entries, which may be the log itself.
+func (p *Plan) addHistory(n, log, entries *Node) {
+	h := &History{Table: entries.Table, columns: log.columns, targets: log.targets, rows: entries.rows, partial: entries.partial}
+	if entries != log {
+		heads := groupedBy(log.rows, entries.targets)
+		for _, entry := range h.rows {
+			for _, head := range heads[valuesOf(entry, entries.columns)] {
+				for _, c := range log.columns {
+					entry[c] = head[c]
+				}
+			}
 		}
+	} else {
+		h.node = log
 	}
-	return nil
+	h.describe()
+	if len(h.readings) > 0 {
+		n.histories = append(n.histories, h)
+		p.consulted = append(p.consulted, log.Table, entries.Table)
+	}
+}
+
+// isLog reports whether the name or the columns of a table suggest that it records what happened to the rows of another.
+func isLog(t, of *schema.Table) bool {
+	isLogWord := func(w string) bool {
+		return historyWords.has(w) || statusWords.has(w) || strings.HasPrefix(w, "historical")
+	}
+	isTarget := func(c schema.Column) bool { return statusWords.in(c.Name) && toWords.in(c.Name) }
+	return slices.ContainsFunc(besides(t.Name, words(of.Name)), isLogWord) || slices.ContainsFunc(t.Columns, isTarget)
+}
+
+// isCopy reports whether a log has the key of a table among its own columns.
+func isCopy(log, of *schema.Table, chosen bool) bool {
+	lacks := func(c string) bool { return log.Column(c) == nil || log.Column(c).Kind != of.Column(c).Kind }
+	namedAfter := strings.Contains(plain(log.Name), lastWord(of.Name))
+	return (chosen || namedAfter) && !slices.Equal(log.Key, of.Key) && !slices.ContainsFunc(of.Key, lacks)
 }
 
 // describe finds the columns by their names.
@@ -94,7 +126,7 @@ func (h *History) describe() {
 			h.readings = append(h.readings, reading{to: c.Name})
 		case c.Kind == schema.JSON || c.Kind == schema.Text && vocabularyOf("data payload change").ends(c.Name):
 			h.readings = append(h.readings, reading{document: c.Name})
-		case c.Kind == schema.Text && vocabularyOf("type name kind field attribute event action").ends(c.Name):
+		case c.Kind == schema.Text && vocabularyOf("type name kind field attribute key event action").ends(c.Name):
 			h.kinds = append(h.kinds, c.Name)
 			h.readings = append(h.readings, reading{to: c.Name})
 		case c.Kind == schema.Integer && vocabularyOf("sort seq sequence").in(c.Name):
@@ -114,23 +146,15 @@ func (h *History) describe() {
 	h.order = slices.Concat(h.order, times, h.Table.Key)
 }
 
-func (h *History) reads() []string {
-	columns := slices.Concat(h.order, h.kinds)
-	for _, r := range h.readings {
-		columns = append(columns, r.from, r.to, r.document)
-	}
-	return columns
-}
-
 // bestHistory tries each table in each reading, and takes the one whose entries most often end in the present state of their rows.
-func (p *Plan) bestHistory(n *Node) (best *History) {
+func (n *Node) bestHistory(status *axis) (best *History) {
 	most := 0
 	for _, h := range n.histories {
-		entries := slices.Clone(p.sample.Rows[h.Table])
+		entries := slices.Clone(h.rows)
 		slices.SortStableFunc(entries, h.compare)
-		for _, about := range h.selections(entries, n.Table) {
+		for _, about := range h.selections(entries) {
 			for _, r := range h.readings {
-				if lives, agreeing := p.lives(n, h, about, r); agreeing > most && 5*agreeing >= 4*len(lives) {
+				if lives, agreeing := n.lives(status, h, about, r); agreeing > most && 5*agreeing >= 4*len(lives) {
 					best, most, h.Lives = h, agreeing, lives
 				}
 			}
@@ -140,33 +164,23 @@ func (p *Plan) bestHistory(n *Node) (best *History) {
 		return best
 	}
 	h := n.histories[0]
-	if h.Unused = "its entries do not end in the states of their rows"; len(p.sample.Rows[h.Table]) == 0 {
-		h.Unused = cmp.Or(p.sample.Partial[h.Table], "it has no entries for the sample")
+	if h.Unused = "its entries do not end in the states of their rows"; len(h.rows) == 0 {
+		h.Unused = cmp.Or(h.partial, "it has no entries for the sample")
 	}
 	return h
 }
 
 func (h *History) compare(a, b schema.Row) int {
 	for _, c := range h.order {
-		x, notX := strconv.ParseInt(a[c], 10, 64)
-		y, notY := strconv.ParseInt(b[c], 10, 64)
-		if notX == nil && notY == nil && x != y {
-			return cmp.Compare(x, y)
-		} else if a[c] != b[c] {
-			return cmp.Compare(strings.TrimSuffix(a[c], "Z"), strings.TrimSuffix(b[c], "Z")) // times are all in UTC, and a fraction is optional
+		if order := schema.Compare(a[c], b[c]); order != 0 {
+			return order
 		}
 	}
 	return 0
 }
 
-// selections returns all entries, and those of each kind. Entries that name the type of their row must name this one.
-func (h *History) selections(entries []schema.Row, of *schema.Table) [][]schema.Row {
-	own := words(of.Name)
-	for _, c := range h.kinds {
-		if len(own) > 0 && plain(c) == strings.TrimSuffix(plain(h.columns[0]), "_id")+"_type" && !slices.ContainsFunc(h.Table.ForeignKeys, func(k schema.ForeignKey) bool { return k.To == of.String() }) {
-			entries = slices.DeleteFunc(entries, func(e schema.Row) bool { return !vocabulary(own[len(own)-1:]).ends(e[c]) })
-		}
-	}
+// selections returns all entries, and those of each kind.
+func (h *History) selections(entries []schema.Row) [][]schema.Row {
 	all := [][]schema.Row{entries}
 	for _, c := range h.kinds {
 		byKind := map[string][]schema.Row{}
@@ -185,30 +199,30 @@ func (h *History) selections(entries []schema.Row, of *schema.Table) [][]schema.
 }
 
 // lives returns the lives that some entries tell, and how many of them end in the state of their row.
-func (p *Plan) lives(n *Node, h *History, entries []schema.Row, r reading) (lives [][]string, agreeing int) {
+func (n *Node) lives(status *axis, h *History, entries []schema.Row, r reading) (lives [][]string, agreeing int) {
 	byRow, entered := map[string][]string{}, map[string]bool{}
 	for _, e := range entries {
-		from, to := r.of(e, n.Status.Column)
+		from, to := r.of(e, status.column)
 		key := valuesOf(e, h.columns)
 		if to == "" {
 			continue
 		} else if from != "" && len(byRow[key]) == 0 {
-			byRow[key] = append(byRow[key], n.Status.stateOf(from))
-		} else if life := byRow[key]; from != "" && life[len(life)-1] != n.Status.stateOf(from) {
-			byRow[key] = append(life, Gap, n.Status.stateOf(from))
+			byRow[key] = append(byRow[key], status.nameOf(from))
+		} else if life := byRow[key]; from != "" && life[len(life)-1] != status.nameOf(from) {
+			byRow[key] = append(life, Gap, status.nameOf(from))
 		}
-		byRow[key] = append(byRow[key], n.Status.stateOf(to))
-		entered[byRow[key][0]], entered[n.Status.stateOf(to)] = true, true
+		byRow[key] = append(byRow[key], status.nameOf(to))
+		entered[byRow[key][0]], entered[status.nameOf(to)] = true, true
 	}
-	for _, row := range p.sample.Rows[n.Table] {
+	for _, row := range n.rows {
 		life := slices.Compact(byRow[valuesOf(row, h.targets)])
 		if len(life) == 0 {
 			continue
 		}
-		if first := n.Default(); first != "" && !entered[first] { // the table logs only changes
+		if first := status.initial; first != "" && !entered[first] { // the table logs only changes
 			life = slices.Insert(life, 0, first)
 		}
-		if lives = append(lives, life); life[len(life)-1] == n.Status.stateOf(row[n.Status.Column]) {
+		if lives = append(lives, life); life[len(life)-1] == status.nameOf(row[status.column]) {
 			agreeing++
 		}
 	}
@@ -218,18 +232,19 @@ func (p *Plan) lives(n *Node, h *History, entries []schema.Row, r reading) (live
 // Gap stands in a life where entries are missing.
 const Gap = ""
 
-// of returns the states of an entry. JSON may have {"from": a, "to": b}, or the status column with [a, b] or with b.
+// of returns the states of an entry. JSON or YAML may have {"from": a, "to": b}, or the status column with [a, b] or with b.
 func (r reading) of(entry schema.Row, status string) (from, to string) {
 	if r.document == "" {
 		return entry[r.from], entry[r.to]
 	}
 	var document map[string]any
-	if json.Unmarshal([]byte(entry[r.document]), &document) != nil {
+	written := []byte(entry[r.document])
+	if json.Unmarshal(written, &document) != nil && yaml.Unmarshal(written, &document) != nil {
 		return "", ""
 	}
 	text := func(v any) string {
 		switch v.(type) {
-		case string, float64:
+		case string, float64, int:
 			return fmt.Sprint(v)
 		}
 		return ""

@@ -42,73 +42,43 @@ func changeTimes(t *schema.Table, status string) []string {
 	return append(timesNamed(t, changeWords, status), timesNamed(t, changeWords, "")...)
 }
 
-// sinceReads returns the columns that Date needs of a node with a status.
-func (n *Node) sinceReads() []string {
-	columns := columnNames(n.Table, func(c schema.Column) bool { return isTime(c) && changeWords.in(c.Name) })
-	if len(columns) == 0 {
-		return nil
+// date sets Since of a node with instances. A column that a change of state leaves alone would make rows overdue too early, so its
+// name is not enough.
+func (n *Node) date() {
+	n.Since = Since{Why: "it has no column such as updated_at"}
+	if n.journal != nil || len(n.state) == 0 {
+		n.Since.Why = "its own rows have no state"
+		return
 	}
-	return slices.Concat(columns, timesNamed(n.Table, creationWords, ""), n.Table.Key)
-}
-
-// MayDate reports whether Date has a use for a sample.
-func (p *Plan) MayDate() bool {
-	return slices.ContainsFunc(p.Nodes, func(n *Node) bool { return n.HasInstances() && len(changeTimes(n.Table, n.Status.Column)) > 0 })
-}
-
-// Date sets Since of the nodes with instances. later is a sample of the Picks from after that of Refine, and may be empty. A column
-// that a change of state leaves alone would make rows overdue too early, so its name is not enough.
-func (p *Plan) Date(later schema.Sample) {
-	for _, n := range p.Nodes {
-		if !n.HasInstances() {
-			continue
-		}
-		n.Since = Since{Why: "it has no column such as updated_at"}
-		for _, column := range changeTimes(n.Table, n.Status.Column) {
-			n.Since.Why = n.distrust(column, p.sample.Rows[n.Table], later.Rows[n.Table])
-			if n.Since.Why == "" {
-				n.Since = Since{Column: column, Local: n.Table.Column(column).Kind == schema.LocalTime}
-				break
-			}
+	for _, column := range changeTimes(n.Table, n.state[0].column) {
+		n.Since.Why = n.distrust(column)
+		if n.Since.Why == "" {
+			n.Since = Since{Column: column, Local: n.Table.Column(column).Kind == schema.LocalTime}
+			return
 		}
 	}
 }
 
-// distrust returns why two samples do not show that each change of state sets a column, or "".
-func (n *Node) distrust(column string, rows, later []schema.Row) string {
-	set, kept := n.changesBetween(column, rows, later)
-	touched, stale := n.sinceCreation(column, rows)
+// distrust returns why the rows do not show that each change of state sets a column, or "".
+func (n *Node) distrust(column string) string {
+	var set, kept bool
+	for _, u := range n.seen.updates {
+		if n.state.of(u.Before) != n.state.of(u.After) {
+			same := u.Before[column] == u.After[column]
+			set = set || !same
+			kept = kept || same
+		}
+	}
+	touched, stale := n.sinceCreation(column, n.rows)
 	switch {
 	case kept:
-		return "a change of " + n.Status.Column + " has left " + column + " as it was"
+		return "a change of state has left " + column + " as it was"
 	case stale:
 		return column + " still has the time of creation in rows that seem to have changed their state"
 	case !set && !touched:
 		return "no row shows that a change of state sets " + column
 	}
 	return ""
-}
-
-// changesBetween reports whether some change of state between two samples has set a column, and whether some has kept it.
-func (n *Node) changesBetween(column string, rows, later []schema.Row) (set, kept bool) {
-	keyOf := func(row schema.Row) (key string) {
-		for _, c := range n.Table.Key {
-			key += fmt.Sprintf("%q", row[c])
-		}
-		return key
-	}
-	earlier := map[string]schema.Row{}
-	for _, row := range rows {
-		earlier[keyOf(row)] = row
-	}
-	for _, row := range later {
-		was, known := earlier[keyOf(row)]
-		if known && was[n.Status.Column] != row[n.Status.Column] {
-			same := was[column] == row[column]
-			set, kept = set || !same, kept || same
-		}
-	}
-	return set, kept
 }
 
 // sinceCreation reports whether a column was set after the creation of some row, and whether it was not in a state that is not the first.
@@ -123,7 +93,7 @@ func (n *Node) sinceCreation(column string, rows []schema.Row) (touched, stale b
 		if created.IsZero() || changed.IsZero() {
 			continue
 		}
-		state := row[n.Status.Column]
+		state := n.state.of(row)
 		all[state]++
 		if changed.Sub(created) > sameInsert {
 			touched = true
@@ -131,10 +101,10 @@ func (n *Node) sinceCreation(column string, rows []schema.Row) (touched, stale b
 			untouched[state]++
 		}
 	}
-	first, states := n.Table.Column(n.Status.Column).Default, 0
+	first, states := n.state[0].initial, 0
 	for state, count := range untouched {
 		if count*untouchedOneIn > all[state] {
-			mayBeFirst := first == "" || first == state || strings.Contains(first, "'"+state+"'")
+			mayBeFirst := first == "" || first == strings.Split(state, joint)[0]
 			states++
 			stale = stale || !mayBeFirst
 		}

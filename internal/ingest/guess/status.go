@@ -14,90 +14,107 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 )
 
-// maxStates is the most values that a status column is believed to have. noState stands for null and for the empty text.
-const maxStates, noState = 60, mapping.NoState
+// A status has at most maxStates values, or maxUnnamed if its name does not suggest that it is one.
+const maxStates, maxUnnamed = 60, 12
 
-var (
-	statusWords  = vocabularyOf("status state")
-	addressWords = vocabularyOf("city zip zipcode postcode postal street")
-	// doneWords name the states in which a payment or a parcel has taken place. halfDoneWords do if a table has no such state.
-	doneWords     = vocabularyOf("settled paid succeeded success successful captured completed complete done finished processed shipped delivered sent fulfilled refunded")
-	halfDoneWords = vocabularyOf("approved confirmed accepted authorized authorised issued posted received")
-)
+// chosenScore is that of a status that an option names.
+const chosenScore = 1000
 
-// A Status is a column with the state of a row.
-type Status struct {
-	Column string
-	// Lookup is the table whose rows name the values, or nil.
-	Lookup *schema.Table
-	// Others has the columns that also look like a status.
-	Others []string
+var statusWords = vocabularyOf("status state stage phase")
 
-	// target and label are the columns of Lookup, and names has the labels by the targets.
-	target, label string
-	names         map[string]string
-	// mayLack is set if rows are expected to have no value, and mayBeEmpty if some have the empty text.
+// An axis is a column that may be a part of the state: a status with a few values, or a mark that gets set.
+type axis struct {
+	column string
+	kind   schema.Kind
+	isMark bool
+	// score says how strongly its name suggests a status.
+	score int
+	// initial is the value that the database gives a new row, or empty.
+	initial string
+	// names has the names of the values, from a lookup table. labels has all values that the database knows.
+	names  map[string]string
+	labels []string
+	// mayLack is set if rows may have no value, and mayBeEmpty if some have the empty text.
 	mayLack, mayBeEmpty bool
-	score               int
-	candidates          []*Status
 }
 
-// status returns the likeliest status column, or nil.
-func (p *Plan) status(t *schema.Table) *Status {
+func (a *axis) isLikely() bool { return a.score > 0 || a.isMark && a.kind != schema.Bool }
+
+// markName returns shipped for shipped_at and for is_shipped.
+func markName(column string) string {
+	return cmp.Or(strings.Join(besides(column, vocabularyOf("at on is time date")), "_"), column)
+}
+
+// isMilestone reports whether a column is a time that a row may get in the course of its life.
+func isMilestone(c schema.Column) bool {
+	isRoutine := bookkeepingWords.in(c.Name) || markName(c.Name) == "deleted"
+	return (isTime(c) || c.Type == "date") && !c.NotNull && !isRoutine
+}
+
+// statusScore is 0 for a column whose name does not suggest a status.
+func statusScore(t *schema.Table, c schema.Column) int {
+	name := plain(c.Name)
+	isNamed := statusWords.in(name) || strings.HasSuffix(name, "status")
+	isAbout := fromWords.in(name) || vocabularyOf("reason message version").ends(name)
+	if !isNamed || isAbout || !slices.Contains([]schema.Kind{schema.Text, schema.Integer, schema.UUID}, c.Kind) {
+		return 0
+	}
+	besideCity := slices.ContainsFunc(t.Columns, func(o schema.Column) bool { return plain(o.Name) == strings.Replace(name, "state", "city", 1) })
+	if besideCity && strings.Contains(name, "state") {
+		return 0
+	}
+	score := 100 - 10*len(besides(name, statusWords, keyWords, words(t.Name)))
+	if strings.Contains(name, "status") {
+		score++
+	}
+	return max(score, 1)
+}
+
+// axesOf returns the columns that may hold the state of a node, the likeliest first.
+func (p *Plan) axesOf(n *Node) (axes []*axis) {
+	t := n.Table
 	chosen, isChosen := p.chosen[flagStatus][t]
-	var all []*Status
 	for _, c := range t.Columns {
-		s := &Status{Column: c.Name, score: statusScore(t, c)}
-		for _, k := range p.keys[t] {
-			if to := p.table(k.To); to != nil && len(k.Columns) == 1 && k.Columns[0] == c.Name && labelOf(to, k.Targets[0]) != "" {
-				s.Lookup, s.target, s.label = to, k.Targets[0], labelOf(to, k.Targets[0])
+		score := statusScore(t, c)
+		_, refers := p.referenceBy(t, c.Name)
+		isKey := refers || slices.Contains(t.Key, c.Name) || lastWord(c.Name) == "id"
+		isCode := c.Kind == schema.Integer && !isAmount(c) && !bookkeepingWords.in(c.Name)
+		values := len(distinct(n.rows, c.Name))
+		switch {
+		case isChosen && c.Name != chosen, c.Generated:
+		case isChosen && !isMilestone(c):
+			axes = append(axes, p.status(t, c, chosenScore))
+		case c.Name == n.deleted, c.Name == n.tag, slices.Equal(t.Key, []string{c.Name}):
+		case isMilestone(c), c.Kind == schema.Bool:
+			axes = append(axes, &axis{column: c.Name, kind: c.Kind, isMark: true})
+		case score > 0 && values <= maxStates, !isKey && values <= maxUnnamed && (c.Kind == schema.Text || isCode):
+			axes = append(axes, p.status(t, c, score))
+		}
+	}
+	slices.SortStableFunc(axes, func(a, b *axis) int { return b.score - a.score })
+	return axes
+}
+
+var constant = regexp.MustCompile(`^(?:'([^']*)'(?:::.*)?|(\d+))$`)
+
+// status returns the axis of a column, with the names of its values.
+func (p *Plan) status(t *schema.Table, c schema.Column, score int) *axis {
+	a := &axis{column: c.Name, kind: c.Kind, score: score, names: map[string]string{}, labels: slices.Clone(c.Labels), mayLack: !c.NotNull}
+	if k, refers := p.referenceBy(t, c.Name); refers && len(k.targets) == 1 {
+		label := labelOf(k.to, k.targets[0])
+		rows, _ := p.take(schema.Pick{Table: k.to}) // without them, the values stand for themselves
+		p.consulted = append(p.consulted, k.to)
+		for _, row := range rows {
+			if row[label] != "" && len(rows) <= maxStates {
+				a.names[row[k.targets[0]]] = row[label]
+				a.labels = append(a.labels, row[label])
 			}
 		}
-		if isChosen && c.Name == chosen || !isChosen && s.score > 0 && (c.Kind != schema.UUID || s.Lookup != nil) {
-			all = append(all, s)
-		}
 	}
-	if len(all) == 0 {
-		return nil
+	if m := constant.FindStringSubmatch(c.Default); m != nil {
+		a.initial = a.nameOf(m[1] + m[2])
 	}
-	slices.SortStableFunc(all, func(a, b *Status) int { return b.score - a.score })
-	all[0].candidates = all
-	return all[0]
-}
-
-// statusScore is 0 for a column that is no status.
-func statusScore(t *schema.Table, c schema.Column) int {
-	if c.Generated || !slices.Contains([]schema.Kind{schema.Text, schema.Integer, schema.UUID}, c.Kind) || slices.Equal(t.Key, []string{c.Name}) {
-		return 0
-	}
-	rest := besides(c.Name, vocabularyOf("id code cd current aasm workflow fsm"))
-	if len(rest) == 0 {
-		return 0
-	}
-	last, qualifiers := rest[len(rest)-1], rest[:len(rest)-1]
-	if last == "state" && slices.ContainsFunc(t.Columns, func(o schema.Column) bool {
-		return addressWords.in(o.Name) && slices.Equal(besides(o.Name, addressWords, vocabulary{"code"}), qualifiers)
-	}) {
-		return 0
-	}
-	score := 0
-	switch {
-	case statusWords.has(last):
-		score = 100
-	case vocabularyOf("stage phase lifecycle").has(last):
-		score = 50
-	case len(qualifiers) == 0 && len(words(t.Name)) > 0 && (last == plain(t.Name)+"status" || last == plain(t.Name)+"state"):
-		score = 100
-	default:
-		return 0
-	}
-	if len(qualifiers) > 0 {
-		score -= 5
-	}
-	if slices.ContainsFunc(qualifiers, func(w string) bool { return !slices.Contains(words(t.Name), w) }) {
-		score -= 30
-	}
-	return score
+	return a
 }
 
 // labelOf returns the column that names the rows of a lookup table, unless its key does.
@@ -107,7 +124,7 @@ func labelOf(t *schema.Table, key string) string {
 	}
 	for _, word := range vocabularyOf("code slug key name label title status state value") {
 		for _, c := range t.Columns {
-			if c.Kind == schema.Text && c.Name != key && (vocabulary{word}).ends(c.Name) {
+			if c.Kind == schema.Text && c.Name != key && lastWord(c.Name) == word {
 				return c.Name
 			}
 		}
@@ -115,112 +132,94 @@ func labelOf(t *schema.Table, key string) string {
 	return ""
 }
 
-func noStatus(t *schema.Table) error {
-	could := columnNames(t, func(c schema.Column) bool {
-		return (c.Kind == schema.Text || c.Kind == schema.Bool || c.Kind == schema.Integer && !(vocabulary{"id"}).ends(c.Name)) && !slices.Contains(t.Key, c.Name)
-	})
-	if len(could) == 0 {
-		return fmt.Errorf("%s has no status column: name a table whose rows go through states, such as orders or jobs", t)
+// findJournal takes a table of transitions for the state of a node that has no status column.
+func (p *Plan) findJournal(n *Node) {
+	if _, isChosen := p.chosen[flagStatus][n.Table]; isChosen || len(n.axes) > 0 && n.axes[0].score > 0 {
+		return
 	}
-	return fmt.Errorf("%s has no column that looks like a status: if one of %s is one, name it with %s; otherwise name a table whose rows go through states, such as orders or jobs",
-		t, wording.List(could[:min(len(could), 12)], "or"), flagStatus)
-}
-
-// refineStatus prefers a column whose values differ, and reads the names of its values.
-func (p *Plan) refineStatus(n *Node) error {
-	rows, all := p.sample.Rows[n.Table], n.Status.candidates
-	distinct := func(s *Status) int {
-		values := map[string]bool{}
-		for _, row := range rows {
-			values[row[s.Column]] = true
-		}
-		return len(values)
-	}
-	worth := func(s *Status) int {
-		switch count := distinct(s); {
-		case count > maxStates:
-			return 0
-		case count == 1 && len(rows) >= 20:
-			return s.score - 40
-		}
-		return s.score
-	}
-	s := slices.MaxFunc(all, func(a, b *Status) int { return worth(a) - worth(b) })
-	if _, chosen := p.chosen[flagStatus][n.Table]; !chosen && distinct(s) > maxStates {
-		return fmt.Errorf("the column %s of %s has more than %d values, so it is hardly a status: write %s %[2]s=COLUMN, or %[4]s %[2]s=%[5]s", s.Column, n.Table.Name, maxStates, flagStatus, None)
-	}
-	n.Status, s.candidates, s.names = s, all, map[string]string{}
-	for _, other := range all {
-		if other != s {
-			s.Others = append(s.Others, other.Column)
-		}
-	}
-	c := n.Table.Column(s.Column)
-	s.mayLack = !c.NotNull && c.Default == ""
-	for _, row := range rows {
-		value, ok := row[s.Column]
-		s.mayLack, s.mayBeEmpty = s.mayLack || !ok, s.mayBeEmpty || ok && value == ""
-	}
-	if named := p.sample.Rows[s.Lookup]; len(named) <= maxStates {
-		for _, row := range named {
-			if row[s.label] != "" {
-				s.names[row[s.target]] = row[s.label]
+	for _, h := range n.histories {
+		for _, r := range h.readings {
+			isUsable := h.node != nil && h.node.tag == "" && len(h.order) > 0
+			if !isUsable || !statusWords.in(r.to) || len(without(n.Table.Key, h.targets)) > 0 {
+				continue
 			}
+			n.journal = h
+			n.state = state{p.status(h.Table, *h.Table.Column(r.to), chosenScore)}
+			h.node.passage = true
+			p.add(h.node)
+			return
 		}
 	}
-	return nil
 }
 
-// stateOf returns the state for a value of the column.
-func (s *Status) stateOf(value string) string { return cmp.Or(s.names[value], value, noState) }
-
-var constant = regexp.MustCompile(`^(?:'([^']*)'(?:::.*)?|(\d+))$`)
-
-// Default returns the state that the database gives a new row, or "".
-func (n *Node) Default() string {
-	if m := constant.FindStringSubmatch(n.Table.Column(n.Status.Column).Default); m != nil {
-		return n.Status.stateOf(m[1] + m[2])
+// checkAxes refuses a first table that cannot have a state.
+func (n *Node) checkAxes() error {
+	t := n.Table
+	switch {
+	case n.journal != nil:
+		return nil
+	case len(n.axes) > 0 && slices.Contains(t.Key, n.axes[0].column):
+		return fmt.Errorf("the status %s is a part of what tells the rows of %s apart, so each change of it would be a new instance: "+
+			"choose another with --status, or write a mapping whose id leaves it out", n.axes[0].column, t)
+	case len(n.axes) > 0:
+		return nil
 	}
-	return ""
+	const advice = "name a table whose rows go through states, such as orders or jobs"
+	if named := columnNames(t, func(c schema.Column) bool { return statusScore(t, c) > 0 }); len(named) > 0 {
+		return fmt.Errorf("%s has no status with at most %d values: if %s is one, name it with %s; otherwise %s", t, maxStates, wording.List(named, "or"), flagStatus, advice)
+	}
+	return fmt.Errorf("%s has no status column, no timestamp or boolean that gets set, and no table of transitions: %s", t, advice)
 }
 
-// states counts the rows of the sample in each state that is known.
-func (p *Plan) states(n *Node) map[string]int {
-	states := map[string]int{}
-	for _, state := range slices.AppendSeq(slices.Clone(n.Table.Column(n.Status.Column).Labels), maps.Values(n.Status.names)) {
-		states[state] = 0
-	}
-	for _, row := range p.sample.Rows[n.Table] {
-		states[n.Status.stateOf(row[n.Status.Column])]++
-	}
-	return states
-}
+// nameOf returns the state for a value of a status.
+func (a *axis) nameOf(value string) string { return cmp.Or(a.names[value], value, mapping.NoState) }
 
-// means reports whether a state is one of some words, as "PartiallyShipped" and "payment_settled" are, and "not_paid" is not.
-func means(state string, v vocabulary) bool {
-	rest := besides(state, vocabularyOf("partially partial partly fully payment order status state"))
-	return len(rest) == 1 && v.has(rest[0])
-}
+func (a *axis) of(row schema.Row) string { return a.nameOf(row[a.column]) }
 
-// counts returns the states in which a child has taken place.
-func (p *Plan) counts(n *Node) []string {
-	if chosen, ok := p.chosen[flagCounts][n.Table]; ok {
-		return strings.Split(chosen, ",")
-	}
-	states := p.states(n)
-	known := slices.Sorted(maps.Keys(states))
-	for _, v := range []vocabulary{doneWords, halfDoneWords} {
-		if done := slices.DeleteFunc(slices.Clone(known), func(state string) bool { return !means(state, v) }); len(done) > 0 {
-			return done
+// expression returns the value of a status. A value that the lookup table gets later stands for itself.
+func (a *axis) expression(row string) string {
+	value := field(row, a.column)
+	text := value
+	if len(a.names) > 0 {
+		var pairs []string
+		for _, key := range slices.Sorted(maps.Keys(a.names)) {
+			pairs = append(pairs, strconv.Quote(key)+": "+strconv.Quote(a.names[key]))
 		}
+		text = fmt.Sprintf("{%s}[?string(%s)].orValue(string(%[2]s))", strings.Join(pairs, ", "), value)
+	} else if a.mayLack || a.kind != schema.Text {
+		text = "string(" + value + ")"
 	}
-	if len(p.sample.Rows[n.Table]) == 0 {
-		return nil
+	switch {
+	case a.mayBeEmpty:
+		return fmt.Sprintf(`(%s == null || %[1]s == "" ? %q : %s)`, value, mapping.NoState, text)
+	case a.mayLack:
+		return fmt.Sprintf("(%s == null ? %q : %s)", value, mapping.NoState, text)
 	}
-	// Most rows end well. A few rows with words may all be under way.
-	commonest := slices.MaxFunc(known, func(a, b string) int { return states[a] - states[b] })
-	if _, err := strconv.Atoi(commonest); err != nil && len(p.sample.Rows[n.Table]) < 20 {
-		return nil
+	return text
+}
+
+// markOf returns a column as a mark: a boolean is set if it is true, and any other column if it is not null.
+func (n *Node) markOf(column string) *axis {
+	return &axis{column: column, kind: n.Table.Column(column).Kind, isMark: true}
+}
+
+func (a *axis) isSet(row schema.Row) bool {
+	value, present := row[a.column]
+	return present && (a.kind != schema.Bool || value == "true")
+}
+
+// test returns the condition that a mark is set, or that it is not.
+func (a *axis) test(row string, set bool) string {
+	operator := " != "
+	if set == (a.kind == schema.Bool) {
+		operator = " == "
 	}
-	return []string{commonest}
+	if a.kind == schema.Bool {
+		return field(row, a.column) + operator + "true"
+	}
+	return field(row, a.column) + operator + "null"
+}
+
+func (n *Node) isDeleted(row schema.Row) bool {
+	return n.deleted != "" && n.markOf(n.deleted).isSet(row)
 }

@@ -57,3 +57,9 @@ func plain(name string) string { return strings.Join(words(name), "_") }
 func besides(name string, others ...vocabulary) []string {
 	return slices.DeleteFunc(words(name), slices.Concat(others...).has)
 }
+
+// lastWord returns "" for a name without words.
+func lastWord(name string) string {
+	all := plain(name)
+	return all[strings.LastIndex(all, "_")+1:]
+}

@@ -33,6 +33,8 @@ type commit struct {
 	said map[uint64]bool
 	// knowsEnded is set once transaction.ended is filled.
 	knowsEnded bool
+	// doubtful is set if some steps of the transaction may be missing.
+	doubtful bool
 	// number and record are those of the present change.
 	number int
 	record *source.Record
@@ -65,7 +67,7 @@ func (c *commit) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.copies().Err()
+	return c.conclude(ctx)
 }
 
 // takeChild sends the steps that a deletion has as that of a child row.
@@ -162,6 +164,7 @@ func (c *commit) take(ctx context.Context, ch *change) error {
 		if err := c.copies().Err(); err != nil {
 			return nil, err
 		}
+		c.touch(steps)
 		return steps, failure
 	})
 	if err = cmp.Or(c.copies().Err(), err); err == nil {
@@ -244,6 +247,7 @@ func (c *commit) release(ctx context.Context, ids []string) error {
 }
 
 func (c *commit) add(ctx context.Context, steps []*request) error {
+	c.touch(steps)
 	for _, step := range steps {
 		if err := c.out.Add(ctx, c.record, step); err != nil {
 			return err

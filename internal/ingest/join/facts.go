@@ -85,7 +85,7 @@ func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]
 	}
 	var steps []*request
 	if f.Undoes && earlier == nil {
-		steps = c.takenBack(f, key, without(f, held, facts))
+		steps = c.takenBack(f, key, c.goingOn(m, without(f, held, facts)))
 	}
 	for _, step := range without(f, facts, held) {
 		if steps = append(steps, step); f.Kind != mapping.Once {
@@ -135,7 +135,7 @@ func (c *commit) deleted(m *mapping.Mapper, t *table, f *mapping.Fact, n net) (s
 		if err != nil && !errors.Is(err, mapping.ErrNoInstance) {
 			return nil, err
 		}
-		steps = c.takenBack(f, key, held)
+		steps = c.takenBack(f, key, c.goingOn(m, held))
 	}
 	for _, id := range m.Instances(f, n.Before, c.then()) {
 		if !slices.ContainsFunc(steps, func(step *request) bool { return step.Id == id }) {

@@ -54,7 +54,8 @@ type Joiner struct {
 // New returns nil if the mapping needs no Joiner.
 func New(m *mapping.Mapping, out Output, log *slog.Logger) *Joiner {
 	plan := m.Tables()
-	if len(plan) == 0 && !(m.Source.Abilities().Joins && m.DeletesChildren()) {
+	needsCommits := len(m.AtCommit) > 0 || m.Source.Abilities().Joins && m.DeletesChildren()
+	if len(plan) == 0 && !needsCommits {
 		return nil
 	}
 	rowless := map[string]bool{}

@@ -27,6 +27,8 @@ type transaction struct {
 	held  *rows.Spill[[]byte]
 	// ended has the instances whose own rows it deletes, once commit.ends has looked for them.
 	ended *rows.Spill[bool]
+	// touched has the specifications of the instances that are owed the step of at_commit, by their ids. It has "" for a forgotten one.
+	touched *rows.Spill[string]
 	// rekeyed has the indexes of the deletions that only stand for the old key of a row, and early the numbers of the deletions that
 	// have had steps or an error before their turn.
 	rekeyed, early *rows.Spill[bool]
@@ -60,6 +62,7 @@ func newTransaction(c *copies, limit int) *transaction {
 	return &transaction{
 		copies: c, records: rows.NewSpill[change](s, limit), net: rows.NewSpill[net](s, limit), begun: rows.NewSpill[beginning](s, limit), held: rows.NewSpill[[]byte](s, limit),
 		ended: rows.NewSpill[bool](s, limit), rekeyed: rows.NewSpill[bool](s, limit), early: rows.NewSpill[bool](s, limit),
+		touched: rows.NewSpill[string](s, limit),
 	}
 }
 
@@ -145,5 +148,6 @@ func (tx *transaction) end() {
 	tx.ended.Clear()
 	tx.rekeyed.Clear()
 	tx.early.Clear()
+	tx.touched.Clear()
 	tx.length, tx.firstDelete, tx.pinned, tx.firstEdit, tx.lateInsert = 0, 0, false, 0, false
 }

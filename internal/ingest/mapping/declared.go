@@ -89,6 +89,7 @@ func (d *declared) unknownNames(s *Step) (misfits []string) {
 		misfits = slices.Concat(d.unknown(at, "action", s.onDelete.Action, false), d.unknown(at, "state", s.onDelete.State, false))
 	}
 	misfits = append(misfits, d.unknown(s.Place.String()+": undo", "action", s.undo, false)...)
+	misfits = append(misfits, d.unknown(s.Place.String()+": at_commit", "action", s.atCommit, false)...)
 	for _, x := range []*expression{s.action, s.state, s.from} {
 		if x == nil {
 			continue

@@ -55,7 +55,7 @@ func (m *Mapping) addFact(kind FactKind, s *Step, action string, n *yaml.Node) *
 	text := name + s.id.String() + canonical(n, remarkKeys...)
 	s.EachPath(func(path []*Key) {
 		k := path[len(path)-1]
-		text += fmt.Sprint(k.Name, k.Columns, k.To, k.Targets)
+		text += fmt.Sprint(k.Name, k.Columns, k.To, k.Targets) + k.LastBy
 	})
 	f := &Fact{Step: s, Kind: kind, Action: action, Name: crc32.ChecksumIEEE([]byte(name)), Seed: crc32.ChecksumIEEE([]byte(text)), text: text}
 	m.Facts = append(m.Facts, f)

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
@@ -19,7 +20,9 @@ const MaxJoined = 1000
 type Key struct {
 	Name, From, To   string
 	Columns, Targets []string
-	place            Place
+	// LastBy, unless it is empty, is a column of To. The key then leads only to the row with the highest value in it.
+	LastBy string
+	place  Place
 }
 
 // A Hop is a key that a step follows, with those that it follows from there.
@@ -31,7 +34,7 @@ type Hop struct {
 // A Lookup returns the rows to which a key leads from a row: more than MaxJoined of them only if there are.
 type Lookup func(k *Key, from jsonrecords.Value) []jsonrecords.Value
 
-var keySyntax = regexp.MustCompile(`^([^()]+?)\s*->\s*([^()]+?)\s*\(([^()]+)\)$`)
+var keySyntax = regexp.MustCompile(`^([^()]+?)\s*->\s*([^()]+?)\s*\(([^()]+)\)(?:\s+last by\s+([^(),]+))?$`)
 
 const keyExample = "write COLUMN -> TABLE(COLUMN), as in order_id -> orders(id)"
 
@@ -69,6 +72,7 @@ func (p parser) key(m *Mapping, name string, n *yaml.Node) (*Key, error) {
 	}
 	to, err := p.table(m, n, parts[2])
 	k := &Key{Name: name, To: to.table, Columns: columnList(parts[1]), Targets: columnList(parts[3]), place: p.place(n)}
+	k.LastBy = strings.Trim(parts[4], ` "`)
 	if err == nil && (len(k.Columns) != len(k.Targets) || slices.Contains(k.Columns, "") || slices.Contains(k.Targets, "")) {
 		err = p.fail(n, fmt.Sprintf("the key %s has other numbers of columns on its two sides", name), "for example, shop_id, order_no -> orders(shop_id, no)")
 	}
@@ -152,6 +156,9 @@ func (s *Step) walk(m *Mapping, path []string, at Place) {
 			for j := range k.Columns {
 				s.reads = append(s.reads, read{k.From, k.Columns[j], k.place}, read{k.To, k.Targets[j], k.place})
 			}
+			if k.LastBy != "" {
+				s.reads = append(s.reads, read{k.To, k.LastBy, k.place})
+			}
 		}
 		table, hops = k.To, &(*hops)[i].Next
 	}
@@ -176,7 +183,7 @@ func joined(row jsonrecords.Value, hops []*Hop, find Lookup) ([]jsonrecords.Valu
 	all := []jsonrecords.Value{row}
 	for _, h := range hops {
 		var ends []jsonrecords.Value
-		for _, found := range find(h.Key, row) {
+		for _, found := range h.narrowed(find(h.Key, row)) {
 			further, err := joined(found, h.Next, find)
 			if ends = append(ends, further...); err != nil || len(ends)*len(all) > MaxJoined {
 				return nil, errFanOut
@@ -194,6 +201,21 @@ func joined(row jsonrecords.Value, hops []*Hop, find Lookup) ([]jsonrecords.Valu
 		all = next
 	}
 	return all, nil
+}
+
+// narrowed applies LastBy. Too many rows stay, since the last one may not be among them.
+func (k *Key) narrowed(rows []jsonrecords.Value) []jsonrecords.Value {
+	if k.LastBy == "" || len(rows) == 0 || len(rows) > MaxJoined {
+		return rows
+	}
+	place := func(row jsonrecords.Value) string {
+		if value := row.Get(jsonrecords.PathOf(k.LastBy)); value != "null" {
+			return value.Text()
+		}
+		return ""
+	}
+	last := slices.MaxFunc(rows, func(a, b jsonrecords.Value) int { return schema.Compare(place(a), place(b)) })
+	return []jsonrecords.Value{last}
 }
 
 var afterPath = jsonrecords.PathOf("after")

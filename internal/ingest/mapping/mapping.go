@@ -21,8 +21,10 @@ type Mapping struct {
 	Keys   []*Key
 	Steps  []*Step
 	// Facts has what the keys once, opening and parent of the steps say.
-	Facts   []*Fact
-	Unknown Unknown
+	Facts []*Fact
+	// AtCommit has, by specification, the action that an instance gets after each transaction in which it had a step.
+	AtCommit map[string]string
+	Unknown  Unknown
 	// OnDelete is what becomes of the deletion of an instance's own row, unless its step says otherwise.
 	OnDelete OnDelete
 	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
@@ -78,6 +80,8 @@ type Step struct {
 	// onDelete is nil if the step has none of its own.
 	onDelete   *OnDelete
 	onDeleteAt Place
+	// atCommit is empty without its key.
+	atCommit string
 	// forgetIn and ignore are nil without their keys.
 	forgetIn []string
 	ignore   *ignored

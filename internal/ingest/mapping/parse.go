@@ -24,7 +24,7 @@ const MaxBytes = 1 << 20
 
 var (
 	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
-	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", keyService, keyRelease, keyReplica, keyTrace}
+	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", "at_commit", keyService, keyRelease, keyReplica, keyTrace}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -222,6 +222,8 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 			s.ignore, err = p.ignore(value)
 		case "forget_in":
 			s.forgetIn, err = p.list(k, value, "name the states in which a row may be deleted, as in forget_in: [shipped, cancelled]")
+		case "at_commit":
+			s.atCommit, err = p.name(k, value, spec.CheckAction)
 		case "opening", "parent": // facts reads them
 		case "on_delete":
 			s.onDelete, s.onDeleteAt = new(OnDelete), p.place(key)
@@ -269,6 +271,9 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 		s.Table = s.when.Requires("source", "table")
 	}
 	if err := p.follow(m, s); err != nil {
+		return nil, err
+	}
+	if err := p.atCommit(m, s, n); err != nil {
 		return nil, err
 	}
 	return s, p.facts(m, s, n)

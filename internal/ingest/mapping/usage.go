@@ -75,7 +75,7 @@ func (p *Mapper) Unused() (notes []string) {
 		return nil
 	}
 	for i, s := range p.m.Steps {
-		if !p.matched[i] && s.when != nil && s.when.String() != "true" { // that only waits for a row
+		if !p.matched[i] && s.when != nil && !p.onlyWaits(s, p.lacks[i]) {
 			note := fmt.Sprintf("%s: no record has matched %s", s.when.place, s.when)
 			if hint := p.Hint(p.lacks[i]); hint != "" {
 				note += fmt.Sprintf(": %v (%s)", p.lacks[i], hint)
@@ -89,4 +89,13 @@ func (p *Mapper) Unused() (notes []string) {
 		}
 	}
 	return notes
+}
+
+// onlyWaits reports whether the condition of a step cannot be mistyped: it takes every row, or it looks for an edit of columns that
+// the database has confirmed.
+func (p *Mapper) onlyWaits(s *Step, lacks error) bool {
+	readsOldRow := slices.ContainsFunc(s.when.Columns(), func(c expr.Column) bool { return c.Before })
+	isConfirmed := p.m.Source.Abilities().Joins && s.tied && lacks == nil
+	isEdit := readsOldRow && len(s.vocabularies) == 0
+	return s.when.String() == "true" || isEdit && isConfirmed
 }

@@ -13,6 +13,8 @@ import (
 type Survey struct {
 	reader *reader
 	db     *db
+	// rows is the connection for samples. It is nil until the first.
+	rows *db
 }
 
 // NewSurvey connects to the database whose connection string is in an environment variable.
@@ -25,11 +27,16 @@ func NewSurvey(ctx context.Context, urlEnv string, getenv func(string) string) (
 	if err != nil {
 		return nil, err
 	}
-	return &Survey{s, &db{conn: conn}}, nil
+	return &Survey{reader: s, db: &db{conn: conn}}, nil
 }
 
-// Close ends the connection.
-func (s *Survey) Close() { hangUp(s.db.conn) }
+// Close ends the connections.
+func (s *Survey) Close() {
+	hangUp(s.db.conn)
+	if s.rows != nil {
+		hangUp(s.rows.conn)
+	}
+}
 
 const namesSQL = `
 select n.nspname as schema, c.relname as name, pg_table_is_visible(c.oid) as visible, c.relkind in ('r', 'p') and not c.relispartition as plain
@@ -126,11 +133,14 @@ const beginReadingSQL = "begin isolation level repeatable read, read only; set l
 
 // Sample takes a sample in one transaction.
 func (s *Survey) Sample(ctx context.Context, picks []schema.Pick) (schema.Sample, error) {
-	conn, err := s.reader.connect(ctx, false)
-	if err != nil {
-		return schema.Sample{}, err
+	if s.rows == nil {
+		conn, err := s.reader.connect(ctx, false)
+		if err != nil {
+			return schema.Sample{}, err
+		}
+		s.rows = &db{conn: conn}
 	}
-	defer hangUp(conn)
+	conn := s.rows.conn
 	if err := conn.Exec(ctx, beginReadingSQL).Close(); err != nil {
 		return schema.Sample{}, fmt.Errorf("begin a sample: %w", err)
 	}
@@ -139,7 +149,7 @@ func (s *Survey) Sample(ctx context.Context, picks []schema.Pick) (schema.Sample
 		return schema.Sample{}, fmt.Errorf("begin a sample: %w", err)
 	}
 	sp := &speller{alphabet: s.db.alphabet(), canonical: true, warn: func(string) {}}
-	taken, err := takeSample(ctx, &db{conn: conn}, sp, picks)
+	taken, err := takeSample(ctx, s.rows, sp, picks)
 	if err != nil {
 		return schema.Sample{}, err
 	}

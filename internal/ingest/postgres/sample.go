@@ -113,7 +113,7 @@ func (s *sampler) find(ctx context.Context, p schema.Pick, followed []string, li
 	case size.Pages > smallPages && !slices.ContainsFunc(p.Columns, func(c string) bool { return slices.Contains(p.Table.Indexed, c) }):
 		return "it is large, and has no index on " + strings.Join(p.Columns, ", "), nil
 	default:
-		condition, keys := s.following(p)
+		condition, keys := s.following(p, limit)
 		rows, args = fmt.Sprintf("%s where %s limit %d", rows, condition, maxPicked+1), []any{keys}
 	}
 	found, err := query[struct {
@@ -190,7 +190,7 @@ func quotedAll(names []string) (quoted []string) {
 }
 
 // following returns the condition of a pick, and the value of its parameter.
-func (s *sampler) following(p schema.Pick) (condition, keys string) {
+func (s *sampler) following(p schema.Pick, limit int) (condition, keys string) {
 	var left, right []string
 	for i, name := range p.Columns {
 		// The columns of a key that is known only by its name may differ in their types.
@@ -200,8 +200,12 @@ func (s *sampler) following(p schema.Pick) (condition, keys string) {
 		}
 		left, right = append(left, "t."+identifier(name)), append(right, fmt.Sprintf("(k ->> %d)::%s", i, to))
 	}
+	from := s.Rows[p.From]
+	if p.Given != nil {
+		from = p.Given[:min(len(p.Given), limit)]
+	}
 	all := [][]string{}
-	for _, row := range s.Rows[p.From] {
+	for _, row := range from {
 		var key []string
 		for _, target := range p.Targets {
 			if value, ok := row[target]; ok {

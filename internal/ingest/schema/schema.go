@@ -1,7 +1,12 @@
 // Package schema describes the tables of a database, and samples of their rows. A source fills these types, and package guess reads them.
 package schema
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // A Table is one that holds rows, or the root of a partitioned one.
 type Table struct {
@@ -74,12 +79,36 @@ type ForeignKey struct {
 type Pick struct {
 	Table, From      *Table
 	Columns, Targets []string
+	// Given, unless it is nil, stands for the rows of From.
+	Given []Row
 	// Read has the columns whose values are wanted, besides those that later picks follow.
 	Read []string
 }
 
 // A Row has the values of its columns as texts. Those that are null are absent.
 type Row map[string]string
+
+// Compare orders two values of a column with whole numbers, times or texts. Null, which is the empty text, comes first.
+func Compare(a, b string) int {
+	x, notX := strconv.ParseInt(a, 10, 64)
+	y, notY := strconv.ParseInt(b, 10, 64)
+	if notX == nil && notY == nil {
+		return cmp.Compare(x, y)
+	}
+	return cmp.Compare(strings.TrimSuffix(a, "Z"), strings.TrimSuffix(b, "Z")) // times are all in UTC, and a fraction is optional
+}
+
+// A Change is that of a row. Before is nil for an insertion, and After for a deletion. Before may have only the key.
+type Change struct {
+	Table         *Table
+	Before, After Row
+}
+
+// A Watch is a sample, with the changes of each transaction that followed it.
+type Watch struct {
+	Sample
+	Commits [][]Change
+}
 
 // A Sample is what some picks have found.
 type Sample struct {

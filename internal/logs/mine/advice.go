@@ -11,6 +11,8 @@ import (
 // Advice is what a caller knows of the meaning of the steps. The zero value changes nothing.
 type Advice struct {
 	Hints []Hint
+	// HeldOut, unless it is nil, is the promise. A caller that has learned the hints from the instances must hold some out itself.
+	HeldOut *HeldOut
 	// OnlyTimes leaves out all mined rules but deadlines and timeouts, and saves the search for them.
 	OnlyTimes bool
 	// Ignored has the actions for which no rule is mined.
@@ -27,8 +29,6 @@ type Hint struct {
 	Numbers, Texts, Bools []string
 	// It is proposed if it held in Needs instances, and at most one in OneIn broke it. Any hint that is broken is at least a comment.
 	Needs, OneIn int
-	// With names another hint, and leaves this one out unless that holds. It may be empty.
-	With string
 }
 
 // maxDoubted bounds the mined rules that stand as comments, with Advice.Doubts.
@@ -87,18 +87,6 @@ func (h *Hint) grade(support, broken int) grade {
 		return nearly
 	}
 	return refuted
-}
-
-// withoutHinted removes the mined bounds of the actions that a hint bounds, and the hints that lack their With.
-func withoutHinted(found []*candidate) []*candidate {
-	return slices.DeleteFunc(slices.Clone(found), func(c *candidate) bool {
-		if c.hint != nil && c.hint.With != "" {
-			return !slices.ContainsFunc(found, func(h *candidate) bool { return h.Name == c.hint.With && h.grade() == holds })
-		}
-		return c.form == boundForm && slices.ContainsFunc(found, func(h *candidate) bool {
-			return h.hint != nil && h.totals && h.grade() == holds && slices.Equal(h.Actions, c.Actions)
-		})
-	})
 }
 
 // shortened bounds the comments.

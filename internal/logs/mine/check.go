@@ -75,8 +75,13 @@ type outcome struct {
 	forbidden, refused []Exception
 }
 
+// Flags reports whether the findings of an instance have a step that deviates.
+func Flags(findings []logcheck.Finding) bool {
+	return slices.ContainsFunc(findings, func(f logcheck.Finding) bool { return f.Kind.Deviates() && !f.Existing })
+}
+
 func (o *outcome) add(place int, findings []logcheck.Finding) {
-	if slices.ContainsFunc(findings, func(f logcheck.Finding) bool { return f.Kind.Deviates() && !f.Existing }) {
+	if Flags(findings) {
 		o.flagged[place] = true
 	}
 	if i := slices.IndexFunc(findings, func(f logcheck.Finding) bool { return f.Kind == logcheck.Forbidden }); i >= 0 {

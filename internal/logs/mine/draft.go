@@ -228,7 +228,7 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 	}
 	implied := k.impliedTimeouts(proposed)
 	proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return slices.Contains(implied, c) })
-	others := only(withoutHinted(found), func(c *candidate) bool { return c.grade() == nearly }, true)
+	others := only(found, func(c *candidate) bool { return c.grade() == nearly }, true)
 	return d.write(k.with, proposed, append(left, seen.Advice.shortened(others)...))
 }
 

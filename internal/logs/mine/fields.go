@@ -238,7 +238,7 @@ func (all fields) rewritten(in Instance) Instance {
 		in.Events[i].Data = data(in.Events[i].Data)
 	}
 	if old := in.Past; old != nil {
-		in.Past = &statev1.PastPart{Actions: old.Actions, OpeningActions: old.OpeningActions}
+		in.Past = &statev1.PastPart{Actions: old.Actions, OpeningActions: old.OpeningActions, FinalAction: old.FinalAction}
 		for _, row := range old.Steps {
 			in.Past.Steps = append(in.Past.Steps, &statev1.PastRow{Action: row.Action, Data: string(data(rules.Data(row.Data))), EventTime: row.EventTime, Once: row.Once})
 		}

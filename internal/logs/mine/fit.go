@@ -18,7 +18,7 @@ const maxJoined = 4
 func (k *checker) fit(found []*candidate) (proposed, left []*candidate) {
 	var list, timeouts []*candidate
 	read := map[string]bool{}
-	found = ranked(withoutHinted(found))
+	found = ranked(found)
 	// An export repeats the columns of a case by itself, so these are the first to give way.
 	isUnchanged := func(c *candidate) bool { return c.form == unchangedForm }
 	for _, c := range append(only(found, isUnchanged, false), only(found, isUnchanged, true)...) {

@@ -63,6 +63,9 @@ func percent(share float64) string {
 
 // holdOut searches for rules again without some instances, and judges these instances by the result. byTransitions is Traffic.flagged.
 func holdOut(ctx context.Context, base *spec.Specification, seen Seen, byTransitions map[string]bool) (h HeldOut, err error) {
+	if seen.Advice.HeldOut != nil {
+		return *seen.Advice.HeldOut, nil
+	}
 	active := activePlaces(seen)
 	if len(active) < minHeldOut {
 		return HeldOut{Instances: len(active)}, nil

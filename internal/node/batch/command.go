@@ -70,7 +70,7 @@ func pastPart(p *typesv1.Past) *statev1.PastPart {
 	if p == nil {
 		return nil
 	}
-	part := &statev1.PastPart{Actions: p.Actions, OpeningActions: p.OpeningActions, Continues: p.Continues, More: p.More}
+	part := &statev1.PastPart{Actions: p.Actions, OpeningActions: p.OpeningActions, Continues: p.Continues, More: p.More, FinalAction: p.FinalAction}
 	for _, st := range p.Steps {
 		part.Steps = append(part.Steps, &statev1.PastRow{Action: st.GetAction(), Data: string(rules.DataOf(st.GetData())), EventTime: UnixNanos(st.GetEventTime()), Once: st.GetOnce()})
 	}

@@ -62,6 +62,26 @@ func (c *check) checkRows(seq uint64, mends bool) {
 	}
 }
 
+// checkFinal checks the conditions of an action that comes after all steps of a past, so that their order does not matter. The action
+// may be empty. A rule gets no finding that it has had for the instance.
+func (c *check) checkFinal(action, state string) {
+	c.Action, c.Data, c.EventTime, c.To = action, "", 0, state
+	for _, u := range c.set.byAction[action] {
+		if !u.checksRows() || c.state.Broken&u.bit() != 0 {
+			continue
+		}
+		key, why := c.key(u.rule)
+		if why == nil {
+			totals, _ := c.totals(make([]value, 0, 4), u.rule, findEntry(c.state.Totals, u.index, key))
+			why = c.trigger(u.rule, key, c.readable(u.rule, totals))
+		}
+		if why != nil && c.state.Unchecked&u.bit() == 0 {
+			c.uncheck(u.rule, why)
+		}
+	}
+	c.To = "" // the rows of the past had unknown states
+}
+
 // checkAction checks the steps with one action against a rule, until one breaks it. It returns why some are unchecked, or nil.
 func (c *check) checkAction(r *rule, action string) (why *cause) {
 	if c.state.Partial.TooMany {

@@ -28,6 +28,9 @@ type Told struct {
 	Ever func(action string) bool
 	// Mends is set from feature.Proof on: a rule is no longer unchecked once it was checked for all its rows.
 	Mends bool
+	// ChecksFinal is set from feature.FinalAction on. State is the state of the instance, for that check.
+	ChecksFinal bool
+	State       string
 }
 
 // TakePast applies the first part of a past, or the next part of the open one. At the last part, it checks the steps.
@@ -60,6 +63,9 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	} else {
 		for _, a := range p.Actions {
 			a.Unknown &^= a.Filling
+		}
+		if part.ChecksFinal {
+			c.checkFinal(part.FinalAction, part.State)
 		}
 		c.checkRows(part.Seq, part.Mends)
 		closePast(p)

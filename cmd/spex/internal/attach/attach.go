@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,10 +15,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/attach"
 	"github.com/spexio/spex/internal/ingest/guess"
-	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/text/wording"
@@ -39,41 +36,38 @@ func NewCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "attach TABLE --out DIR",
 		Short: "Write a mapping and specifications for a table of PostgreSQL",
-		Long: `Write all that 'spex ingest' needs to check a table with a status column, such as orders
-or jobs. The database is the one in DATABASE_URL. The command changes nothing there, and
-needs no server of Spex.
+		Long: `Write all that 'spex ingest' needs to check a table whose rows go through states, such as
+orders or jobs. The database is the one in DATABASE_URL. The command changes nothing there,
+and needs no server of Spex.
 
-It finds the status column, the child tables with their amounts, times and statuses, and
-a history table. If the database is not ready for replication, it writes DIR/prepare.sql
-and fails. That SQL says what it costs and how to undo it. If your role lacks a right, the
-SQL makes a role for Spex.
+If the database is not ready for replication, the command writes DIR/prepare.sql and fails.
+That SQL says what it costs and how to undo it. If your role lacks a right, the SQL makes a
+role for Spex.
 
-Otherwise it reads a sample of the rows, and watches their changes for the time of --for,
-or until you press Ctrl-C. Let the application work meanwhile: a change that is neither
-seen nor in a history table will count as a deviation.
+Otherwise the command reads a sample of the rows, and watches their changes for the time of
+--for, or until you press Ctrl-C. Let the application work meanwhile, for some hundred rows:
+a change that is neither seen nor in a history table will count as a deviation.
 
-It writes DIR/mapping.yaml and DIR/specs/*.yaml, and ends with what it found, the rows that
-break a proposed rule, how sure it is, and the next two commands.
+The command writes DIR/mapping.yaml and DIR/specs/*.yaml, and prints what is guarded, what is
+not, and the next two commands. DIR/report.txt has every rule and every reason.
 
-The options overrule its guesses, and may be repeated. Without "TABLE=" they are about the
+Names suggest what to try, and the rows decide:
+
+  status    the columns that change among few values; without such a column, the timestamps
+            and booleans that get set, or a table of transitions
+  child     a table whose values lead to the sample: by a foreign key, a name such as order_id,
+            a type with an id, or a link table, up to three tables away
+  amount    up to 12 numbers of each table are compared; --amount names the chief one
+  counts    the state in which most rows of a child end, and the states after it
+  time      the time of the commit
+  history   a table whose entries end in the present states
+
+The options overrule these guesses, and may be repeated. Without "TABLE=" they are about the
 table of the argument. The value none says that a table has no such column or history.
 
-  status    by its name; values in a lookup table get their names
-  child     by foreign keys or names such as order_id, up to two hops away or behind a link
-            table. A table that names its parent by a type and an id is found only as a history
-  amount    by its name, and by which column, or sum of two, the payments add up to
-  counts    states with names such as settled, or else the most common one
-  time      a timestamptz such as created_at, for a child without a status; or else the commit
-  history   by its name, and by whether its entries end in the present states
-
-It proposes these rules on amounts: payments do not exceed the total, and cover it when the
-state becomes paid; refunds do not exceed their payment; the total is the sum of its lines.
-Amounts and lines may not change in late states such as shipped, unless it saw them change
-there. A rule that many rows break is written as a comment.
-
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
-A child table of over 64 MB needs an index on its key, or the sample's totals leave it out.
-'spex ingest' later checks all rows.`,
+A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch
+ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 		Example: `  spex attach orders --out spex
   spex attach public.orders --out spex --for 10m --amount goods+postage --without order_notes`,
 		Args: cli.ExactArgs("TABLE"),
@@ -131,22 +125,25 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if err := checkDir(dir, plan, o.replace); err != nil {
 		return err
 	}
-	r := result{plan: plan, dir: dir}
-	w, err := r.watch(ctx, a, o.watch)
+	w, err := watch(ctx, a, plan, o.watch)
 	if e, ok := errors.AsType[*postgres.NotReady](err); ok {
 		return notReady(dir, plan, e)
 	} else if err != nil {
 		return err
 	}
-	if r.specs, r.unseen, err = w.Specs(context.WithoutCancel(ctx), a.Now(), r.lasted); err != nil { // Ctrl-C has only ended the watch
+	progress := a.StartProgress(func() string { return "finding and trying the rules" })
+	drafted, err := w.Draft(context.WithoutCancel(ctx)) // Ctrl-C has only ended the watch
+	progress.Stop()
+	if err != nil {
 		return err
 	}
-	dateRows(ctx, a, plan)
-	if err := dir.WriteAll(plan.Mapping(), r.specs); err != nil {
+	if err := dir.WriteAll(drafted.Mapping(), drafted.Specs); err != nil {
 		return err
 	}
-	r.partial, r.empty = w.Partial, slices.DeleteFunc(slices.Clone(plan.Nodes), func(n *guess.Node) bool { return !w.IsEmpty(n) })
-	summary := r.summary()
+	summary := (&result{Result: drafted, watch: w, dir: dir}).summary()
+	if err := dir.Write(dir.Report(), summary.report()); err != nil {
+		return err
+	}
 	return a.Emit(summary, summary.draw)
 }
 
@@ -164,24 +161,14 @@ func survey(ctx context.Context, a *cli.App, table string, o guess.Options) (*gu
 	if err := s.NarrowKeys(ctx, tables); err != nil {
 		return nil, err
 	}
-	plan, err := guess.New(root, tables, o)
-	if err != nil {
-		return nil, err
-	}
-	sample, err := s.Sample(ctx, plan.Picks())
-	if err != nil {
-		return nil, err
-	}
-	return plan, plan.Refine(sample)
+	return guess.New(root, tables, o, func(pick schema.Pick) (schema.Sample, error) { return s.Sample(ctx, []schema.Pick{pick}) })
 }
 
 // checkDir fails before the watch, and not after it.
 func checkDir(dir *attach.Dir, plan *guess.Plan, replace bool) error {
 	paths := []string{dir.Mapping()}
 	for _, n := range plan.Nodes {
-		if n.HasInstances() {
-			paths = append(paths, dir.Spec(n.Name))
-		}
+		paths = append(paths, dir.Spec(n.Name))
 	}
 	if err := dir.Check(); err != nil {
 		return fmt.Errorf("--out: %w", err)
@@ -192,51 +179,32 @@ func checkDir(dir *attach.Dir, plan *guess.Plan, replace bool) error {
 	return nil
 }
 
-// result is what a run has found.
-type result struct {
-	plan    *guess.Plan
-	dir     *attach.Dir
-	lasted  time.Duration
-	counts  ingest.Counts
-	partial map[*schema.Table]string
-	specs   []attach.Spec
-	// unseen has the nodes whose status is not checked, and empty all of which no row was seen.
-	unseen, empty []*guess.Node
-}
-
-// watch reads the sample and the changes by the plan's mapping. The time counts from the sample.
-func (r *result) watch(ctx context.Context, a *cli.App, watch time.Duration) (*attach.Watch, error) {
-	m, err := mapping.Parse("the mapping", r.plan.Mapping())
+// watch records the sample and the changes. The time counts from the sample.
+func watch(ctx context.Context, a *cli.App, plan *guess.Plan, length time.Duration) (attach.Watch, error) {
+	o, err := ingestcmd.PipelineOptions(a, nil, inputs.LogOptions{Level: "warn", Format: "text"})
 	if err != nil {
-		return nil, fmt.Errorf("%w: leave the table out with --without, or name other columns", err)
+		return attach.Watch{}, err
 	}
-	o, err := ingestcmd.PipelineOptions(a, m, inputs.LogOptions{Level: "warn", Format: "text"})
-	if err != nil {
-		return nil, err
-	}
+	w := attach.Watch{Plan: plan, Recording: &attach.Recording{}, Log: o.Log}
 	watching, stop := context.WithCancel(ctx) // a source would take a deadline for a timeout
 	defer stop()
 	slow := time.AfterFunc(10*time.Second, func() {
 		a.Notef("a replication slot begins only when the database's open transactions have ended; pg_stat_activity lists them")
 	})
 	defer slow.Stop()
-	w, end := attach.NewWatch(r.plan, m), time.AfterFunc(1<<62, stop)
+	end := time.AfterFunc(1<<62, stop)
 	defer end.Stop()
+	defer a.StartProgress(func() string { return cli.Plural(w.Recording.Changes.Load(), "change") }).Stop()
 	var began time.Time
-	var once sync.Once
-	o.Look, o.Sampling = w.Look, &schema.Sampling{Picks: r.plan.MappedPicks(), Consulted: r.plan.Sampled(), Taken: w.Taken, Read: func() {
-		once.Do(func() {
-			slow.Stop()
-			began = a.Now()
-			end.Reset(watch)
-			a.EndsSlowly("writing the files for what has been seen", nil)
-			a.Notef("watching %s for %s: use the application meanwhile; Ctrl-C ends it sooner", tableNames(r.plan), watch)
-		})
-	}}
-	if r.counts, err = ingestcmd.RunPipeline(watching, a, o, "", true); err == nil && began.IsZero() {
-		err = ctx.Err()
-	}
-	r.lasted = a.Now().Sub(began)
+	err = w.Recording.Record(watching, plan, a.Env, w.Log, func() {
+		slow.Stop()
+		began = a.Now()
+		end.Reset(length)
+		a.EndsSlowly("writing the files for what has been seen", nil)
+		a.Notef("watching %s for %s: use the application meanwhile; Ctrl-C ends it sooner", tableNames(plan), length)
+	})
+	w.End = a.Now()
+	w.Lasted = w.End.Sub(began)
 	return w, err
 }
 
@@ -244,22 +212,18 @@ func tableNames(plan *guess.Plan) string {
 	return strings.Join(cli.MapSlice(plan.Nodes, func(n *guess.Node) string { return n.Table.Name }), ", ")
 }
 
-// placeInMapping finds the lines of a mapping that nobody has seen yet.
-var placeInMapping = regexp.MustCompile(`the mapping:\d+`)
-
 // notReady writes prepare.sql, and returns the error that says so.
 func notReady(dir *attach.Dir, plan *guess.Plan, e *postgres.NotReady) error {
-	problems := cli.MapSlice(e.Problems, func(text string) string { return placeInMapping.ReplaceAllString(text, "The mapping") })
 	lines := []error{fmt.Errorf("the database is not ready for %s", tableNames(plan))}
 	say := func(format string, args ...any) { lines = append(lines, fmt.Errorf(format, args...)) }
-	for _, problem := range problems {
+	for _, problem := range e.Problems {
 		say("  - %s", problem)
 	}
 	if e.NeedsPerson {
-		say("SQL cannot solve all of this for you. --without TABLE leaves a child out, and --amount TABLE=none does without its old rows.")
+		say("SQL cannot solve all of this for you. --without TABLE leaves a child out. A table without children needs no old rows with --amount none.")
 	}
 	if e.SQL != "" {
-		if err := dir.Write(dir.Prepare(), attach.PrepareSQL(problems, e.SQL)); err != nil {
+		if err := dir.Write(dir.Prepare(), attach.PrepareSQL(e.Problems, e.SQL)); err != nil {
 			return err
 		}
 	}

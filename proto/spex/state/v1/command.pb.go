@@ -3010,6 +3010,7 @@ type PastPart struct {
 	Steps          []*PastRow             `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
 	Continues      bool                   `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"`
 	More           bool                   `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
+	FinalAction    string                 `protobuf:"bytes,6,opt,name=final_action,json=finalAction,proto3" json:"final_action,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3077,6 +3078,13 @@ func (x *PastPart) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *PastPart) GetFinalAction() string {
+	if x != nil {
+		return x.FinalAction
+	}
+	return ""
 }
 
 // PastRow is a spex.types.v1.PastStep.
@@ -7570,13 +7578,14 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vMODE_BEGINS\x10\x03\x12\x11\n" +
 	"\rMODE_SNAPSHOT\x10\x04\x12\x0f\n" +
 	"\vMODE_RESYNC\x10\x05\x12\x0f\n" +
-	"\vMODE_FORGET\x10\x06\"\xad\x01\n" +
+	"\vMODE_FORGET\x10\x06\"\xd0\x01\n" +
 	"\bPastPart\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12'\n" +
 	"\x0fopening_actions\x18\x02 \x03(\tR\x0eopeningActions\x12,\n" +
 	"\x05steps\x18\x03 \x03(\v2\x16.spex.state.v1.PastRowR\x05steps\x12\x1c\n" +
 	"\tcontinues\x18\x04 \x01(\bR\tcontinues\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"h\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\x12!\n" +
+	"\ffinal_action\x18\x06 \x01(\tR\vfinalAction\"h\n" +
 	"\aPastRow\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\tR\x04data\x12\x1d\n" +

@@ -3388,7 +3388,10 @@ type Past struct {
 	// This is a later part of a past, and the actions are those of the first part. It does nothing unless the part before it had more.
 	Continues bool `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"`
 	// Another part follows. Until the last one has come, or a whole new past, the totals of the actions are unknown.
-	More          bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
+	// In the last part: an action whose conditions are checked once, with the whole past and the present state. It is no step.
+	// From feature level 10 on.
+	FinalAction   string `protobuf:"bytes,6,opt,name=final_action,json=finalAction,proto3" json:"final_action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3456,6 +3459,13 @@ func (x *Past) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *Past) GetFinalAction() string {
+	if x != nil {
+		return x.FinalAction
+	}
+	return ""
 }
 
 // PastStep is a step of a Past.
@@ -4390,13 +4400,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
 	"\x0ereplaced_until\x18\x03 \x01(\x03R\rreplacedUntil\x12\x12\n" +
-	"\x04kept\x18\x04 \x01(\bR\x04kept\"\xaa\x01\n" +
+	"\x04kept\x18\x04 \x01(\bR\x04kept\"\xcd\x01\n" +
 	"\x04Past\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12'\n" +
 	"\x0fopening_actions\x18\x02 \x03(\tR\x0eopeningActions\x12-\n" +
 	"\x05steps\x18\x03 \x03(\v2\x17.spex.types.v1.PastStepR\x05steps\x12\x1c\n" +
 	"\tcontinues\x18\x04 \x01(\bR\tcontinues\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\xe1\x01\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\x12!\n" +
+	"\ffinal_action\x18\x06 \x01(\tR\vfinalAction\"\xe1\x01\n" +
 	"\bPastStep\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x125\n" +
 	"\x04data\x18\x02 \x03(\v2!.spex.types.v1.PastStep.DataEntryR\x04data\x129\n" +

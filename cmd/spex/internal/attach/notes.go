@@ -1,0 +1,105 @@
+package attach
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/ingest/attach"
+	"github.com/spexio/spex/internal/ingest/guess"
+)
+
+type sentences []string
+
+func (s *sentences) add(format string, args ...any) { *s = append(*s, fmt.Sprintf(format, args...)) }
+
+// warnings returns what a user must know before the files are used.
+func (r *result) warnings() (notes sentences) {
+	var idle []string
+	off := len(r.NoRoom)
+	for _, s := range r.Specs {
+		if h := s.Guard.History; s.Changes == 0 && (h == nil || len(h.Lives) == 0) {
+			idle = append(idle, s.Guard.Table.Name)
+		}
+		for _, other := range s.Others {
+			if other.Hinted {
+				off++
+			}
+		}
+	}
+	if root := r.Nodes[0]; len(root.StateColumns()) == 0 {
+		notes.add("No column of %s changed as a state does: watch for longer, or name one with --status.", root.Table.Name)
+	} else if len(idle) > 0 {
+		notes.add("No row of %s came or changed its state, so each change will be a deviation.", strings.Join(idle, ", "))
+	}
+	if why := r.watch.Recording.EndedBy; why != "" {
+		notes.add("The watch ended early, since %s.", why)
+	}
+	if r.Counts.Bad > 0 {
+		notes.add("%s could not be mapped, as the warnings say.", cli.Plural(r.Counts.Bad, "row"))
+	}
+	if off > 0 {
+		notes.add("%s had too many exceptions or no room, and will not be checked.", cli.Plural(off, "rule"))
+	}
+	if r.watch.Lasted < attach.DeadlineWatch {
+		notes.add("No deadline or timeout is checked: they are proposed only after a watch of an hour.")
+	}
+	return notes
+}
+
+// notes returns what else was not read, used or checked.
+func (r *result) notes() (notes sentences) {
+	for _, n := range r.Mapped() {
+		t := n.Table
+		if t.WholeKey != nil {
+			notes.add("Rows of %s are told apart by %s, which must be unique across its partitions.", t.Name, strings.Join(t.Key, ", "))
+		}
+		if why := n.Partial(); why != "" {
+			notes.add("The existing rows of %s are in no totals: %s.", t.Name, why)
+		}
+		if n.History != nil && n.History.Unused != "" {
+			notes.add("%s is not used as the history of %s: %s.", n.History.Table.Name, t.Name, n.History.Unused)
+		}
+	}
+	root := r.All[0]
+	unless := ""
+	if len(root.DeletedIn) > 0 {
+		unless = ", unless it is " + strings.Join(root.DeletedIn, " or ")
+	}
+	notes.add("The deletion of a row of %s is listed as not checked%s. on_delete in the mapping can make it a step.", root.Table.Name, unless)
+	if len(r.NoRoom) > 0 {
+		notes.add("The mapping has no room for %s: --without leaves out a table that matters less.", strings.Join(r.NoRoom, ", "))
+	}
+	for _, s := range r.Specs {
+		name := s.Guard.Name
+		for _, stay := range s.Guard.Stays {
+			if stay.Anywhere {
+				notes.add("Every state of %s allows that %s.", name, stay.Means)
+			}
+		}
+		for _, other := range s.Others {
+			if other.Hinted && other.Broken > 0 {
+				notes.add("The rule %s of %s is only a comment, since %d of %d instances break it, such as %s.",
+					other.Name, name, other.Broken, other.Broken+other.Support, other.Exceptions[0].ID)
+			}
+		}
+		for _, text := range s.Notes {
+			notes.add("Mining the rules of %s: %s.", name, text)
+		}
+		notes.add("%s", sinceNote(s.Guard.Node))
+	}
+	return notes
+}
+
+// sinceNote says from when the deadlines of a table's existing rows count.
+func sinceNote(n *guess.Node) string {
+	start := "Deadlines of the existing rows of " + n.Table.Name + " count from"
+	switch since := n.Since; {
+	case since.Column == "":
+		return fmt.Sprintf("%s the start of ingest, since %s. If each change of state sets a column, add 'since: e.after.COLUMN' to the mapping.", start, since.Why)
+	case since.Local:
+		return fmt.Sprintf("%s %s plus 12 hours, because it has no time zone: see since in the mapping.", start, since.Column)
+	default:
+		return fmt.Sprintf("%s %s.", start, since.Column)
+	}
+}

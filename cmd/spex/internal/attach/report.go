@@ -1,0 +1,72 @@
+package attach
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+// report returns all that was found, as the text of a file.
+func (s attachJSON) report() []byte {
+	w := &bytes.Buffer{}
+	cell := func(texts ...string) string { return cmp.Or(strings.Join(texts, ", "), "-") }
+	t := cli.NewTable("TABLE", "CHILD OF", "STATE", "AMOUNT", "COUNTS IN", "HISTORY")
+	for _, n := range s.Tables {
+		t.Row(s.short(n.Table), cell(s.short(n.Parent)), cell(n.StateColumns...), cell(n.Amount), cell(n.Counts...), cell(s.short(n.History)))
+	}
+	var plain cli.Painter
+	t.Write(w, plain)
+	for _, one := range s.Specs {
+		one.report(w)
+	}
+	section := func(heading string, lines []string) {
+		if len(lines) > 0 {
+			cli.Printf(w, "\n%s\n", heading)
+		}
+		for _, line := range lines {
+			cli.Printf(w, "  %s\n", line)
+		}
+	}
+	section("Tables that are not checked (--child TABLE takes one in)", cli.MapSlice(s.LeftOut, func(o leftOutJSON) string { return s.short(o.Table) + ": " + o.Why }))
+	section("Columns that are in no state and in no comparison", s.unguarded())
+	section("Notes", s.Notes)
+	return append(w.Bytes(), '\n')
+}
+
+func (s attachJSON) unguarded() (columns []string) {
+	for _, t := range s.Tables {
+		for _, column := range t.Unguarded {
+			columns = append(columns, s.short(t.Table)+"."+column)
+		}
+	}
+	return columns
+}
+
+func (s attachedSpecJSON) evidence() string {
+	rows := cli.Plural(s.Rows, "existing row")
+	if s.Histories > 0 {
+		rows += fmt.Sprintf(" (%d with a history)", s.Histories)
+	}
+	return "from " + rows + " and " + cli.Plural(s.Changes, "change")
+}
+
+func (s attachedSpecJSON) report(w io.Writer) {
+	cli.Printf(w, "\n%s: %s, %s\n", s.File, cli.Plural(s.Transitions, "transition"), s.evidence())
+	cli.Printf(w, "  Promise: %s.\n", s.promise().String())
+	for _, rare := range s.Rare {
+		cli.Printf(w, "  Allowed, but rare, so it may be a bug: %s.\n", rare)
+	}
+	for _, limit := range s.Limits {
+		cli.Printf(w, "  %s\n", limit)
+	}
+	for _, r := range s.Rules {
+		cli.Printf(w, "  %s: %s (held in %d of %d)\n", r.Name, r.Says, r.Held, r.Held+r.Broken)
+		for _, e := range r.Exceptions {
+			cli.Printf(w, "    not in %s: %s\n", e.ID, e.Reason)
+		}
+	}
+}

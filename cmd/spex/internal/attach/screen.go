@@ -1,0 +1,103 @@
+package attach
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+// The summary shows so many specifications and rules, and its lists have about so many characters. The report has the rest.
+const shownSpecs, shownRules, listWidth = 5, 4, 72
+
+// draw writes the summary, which fits on one screen.
+func (s attachJSON) draw(w io.Writer, p cli.Painter) {
+	s.drawGuarded(w, p)
+	line := func(label string, names []string) {
+		if len(names) > 0 {
+			cli.Printf(w, "  %s: %s\n", label, shortList(names))
+		}
+	}
+	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "Not guarded"))
+	line("Tables", cli.MapSlice(s.LeftOut, func(o leftOutJSON) string { return s.short(o.Table) }))
+	line("Columns", s.unguarded())
+	for _, warning := range s.warnings {
+		cli.Printf(w, "  %s\n", warning)
+	}
+	cli.Printf(w, "  All rules, limits and reasons are in %s.\n", s.Report)
+
+	var broken []string
+	rare := 0
+	for _, one := range s.Specs {
+		rare += len(one.Rare)
+		for _, r := range one.Rules {
+			for _, e := range r.Exceptions {
+				broken = append(broken, e.ID+" breaks "+r.Name)
+			}
+		}
+	}
+	if len(broken)+rare > 0 {
+		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, "Possible bugs"))
+		line("Rows", broken)
+	}
+	if rare > 0 {
+		cli.Printf(w, "  The files allow %s. The report names an example of each.\n", cli.Plural(rare, "rare step"))
+	}
+	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "Next, with Spex running ('spex dev' will do)"))
+	for _, command := range s.Next {
+		cli.Printf(w, "  %s\n", command)
+	}
+}
+
+func (s attachJSON) drawGuarded(w io.Writer, p cli.Painter) {
+	cli.Printf(w, "%s, %s\n", p.Paint(cli.Header, "Guarded"), s.Specs[0].evidence())
+	t := cli.NewTable("  TABLE", "STATE IN", "TRANSITIONS", "RULES", "FALSE ALARMS")
+	var others []string
+	for _, table := range s.Tables {
+		i := slices.IndexFunc(s.Specs, func(one attachedSpecJSON) bool { return one.table == table.Table })
+		if i < 0 || i >= shownSpecs {
+			others = append(others, s.short(table.Table))
+			continue
+		}
+		one := s.Specs[i]
+		promise := "unknown: watch longer"
+		if one.promise().Promises() {
+			promise = fmt.Sprintf("%d of %d held out", one.Flagged, one.HeldOut)
+		}
+		state := cmp.Or(strings.Join(table.StateColumns, ", "), "-")
+		t.Row("  "+s.short(table.Table), state, fmt.Sprint(one.Transitions), fmt.Sprint(len(one.Rules)), promise)
+	}
+	t.Write(w, p)
+	if len(others) > 0 {
+		cli.Printf(w, "  With the rows of %s.\n", shortList(others))
+	}
+	var examples []string
+	for rank := range shownRules {
+		for _, one := range s.Specs {
+			if rank < len(one.Rules) && !strings.HasSuffix(one.Rules[rank].Name, "-not-negative") {
+				examples = append(examples, one.Name+": "+one.Rules[rank].Says)
+			}
+		}
+	}
+	for _, example := range examples[:min(len(examples), shownRules)] {
+		cli.Printf(w, "  %s\n", example)
+	}
+	if !slices.ContainsFunc(s.Specs, func(one attachedSpecJSON) bool { return len(one.Rules) > 0 }) {
+		cli.Printf(w, "  No rule was proposed, so the existing rows were checked against none.\n")
+	}
+}
+
+// shortList joins as many names as fit on a line, and counts the others.
+func shortList(names []string) string {
+	text := names[0]
+	for i, name := range names[1:] {
+		if len(text)+len(name) > listWidth {
+			return fmt.Sprintf("%s and %d more", text, len(names)-1-i)
+		}
+		text += ", " + name
+	}
+	return text
+}

@@ -1,0 +1,278 @@
+package guess
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/ingest/schema"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// The actions that bring the amounts and the other values of an instance's own row, and the one that ends each transaction.
+const rowAction, marksAction, commitAction = "row", "marks", "commit"
+
+// A datum is a field of the steps with one action.
+type datum struct {
+	action, name string
+	kind         typesv1.DataType
+	// The columns of a row give its value, which is an expression of the mapping.
+	of      *Node
+	columns []string
+	value   string
+}
+
+// A gauge measures a quantity, and says what the mapping needs for it. A count has no datum, and an instance's own column no tally.
+type gauge struct {
+	invariant.Quantity
+	read  func(*family) float64
+	datum *datum
+	tally *tally
+}
+
+// measurements has the quantities of a node at each moment. Those of a node without instances are about its single rows.
+type measurements struct {
+	gauges  []*gauge
+	tallies []*tally
+	// ids has the instances in the order in which they came.
+	ids    []string
+	taken  map[string][]measurement
+	amount int
+}
+
+type measurement struct {
+	invariant.Moment
+	values []float64
+}
+
+// After maxMoments, no further instance is measured, and none is measured more than maxOfOne times. The judge checks the rest later.
+const maxMoments, maxOfOne = 20_000, 200
+
+func (s *measurements) hasRoom(id string) bool {
+	count := len(s.taken[id])
+	return count < maxOfOne && (count > 0 || s.amount < maxMoments)
+}
+
+func (s *measurements) take(id string, f *family, watched bool) {
+	m := measurement{Moment: invariant.Moment{State: f.state, Watched: watched, CalledOff: isCalledOff(f.state)}}
+	for _, g := range s.gauges {
+		m.values = append(m.values, g.read(f))
+	}
+	if s.taken[id] == nil {
+		s.ids = append(s.ids, id)
+	}
+	s.taken[id] = append(s.taken[id], m)
+	s.amount++
+}
+
+// invariants returns those of the instances that are not held out, and the gauges of their quantities.
+func (s *measurements) invariants(heldOut func(id string) bool) ([]*invariant.Invariant, map[*invariant.Quantity]*gauge) {
+	var quantities []*invariant.Quantity
+	gauges := map[*invariant.Quantity]*gauge{}
+	for _, g := range s.gauges {
+		q := new(g.Quantity)
+		quantities = append(quantities, q)
+		gauges[q] = g
+	}
+	var moments []invariant.Moment
+	for number, id := range s.ids {
+		if heldOut(id) {
+			continue
+		}
+		for _, m := range s.taken[id] {
+			m.Instance = number + 1
+			moments = append(moments, m.Moment)
+			for i, q := range quantities {
+				q.Values = append(q.Values, m.values[i])
+			}
+		}
+	}
+	return invariant.Find(moments, quantities), gauges
+}
+
+// instanceMeasurements measures the columns of an instance's row, and then the sums and counts of the rows below it.
+func (p *Plan) instanceMeasurements(n *Node) *measurements {
+	s := &measurements{tallies: p.tallies(n), taken: map[string][]measurement{}}
+	s.gauges = n.amountGauges(rowAction, field("last", rowAction))
+	for _, a := range n.flags() {
+		s.gauges = append(s.gauges, n.flagGauges(a, marksAction, field("last", marksAction))...)
+	}
+	var below []*gauge
+	for _, t := range s.tallies {
+		for _, m := range t.of.measures {
+			if !m.level && (m.main || t.rank == invariant.Major) {
+				below = append(below, t.sumGauge(m))
+			}
+		}
+		below = append(below, t.countGauge())
+	}
+	slices.SortStableFunc(below, func(a, b *gauge) int { return int(a.Rank) - int(b.Rank) })
+	s.gauges = append(s.gauges, below...)
+	return s
+}
+
+// rowMeasurements measures the columns of a row that is no instance. Its rules are checked when it is added to its owner.
+func (n *Node) rowMeasurements() *measurements {
+	action := (&tally{name: n.Name}).add()
+	s := &measurements{gauges: n.amountGauges(action, "data"), taken: map[string][]measurement{}}
+	if kind, _ := n.kind(); kind != nil {
+		s.gauges = append(s.gauges, n.flagGauges(kind, action, "data")...)
+	}
+	return s
+}
+
+func (n *Node) datumOf(m *measure, action string) *datum {
+	return &datum{action: action, name: m.name(), kind: typesv1.DataType_DATA_TYPE_NUMBER, of: n, columns: m.columns, value: m.expression(n.Table, after)}
+}
+
+// familyOf is the same for a price and its products, which are equal as long as each quantity is 1.
+func (n *Node) familyOf(m *measure) string { return n.Name + "." + m.columns[len(m.columns)-1] }
+
+// amountGauges takes the action that brings the amounts of a row, and the operand whose members they are in a rule.
+func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
+	for _, m := range n.measures {
+		q := invariant.Quantity{
+			Name: m.name(), Says: m.String(), Plus: field(operand, m.name()), Family: n.familyOf(m),
+			Main: m.main, Returns: refundWords.in(m.name()) && m.major, Limit: limitWords.in(m.name()), Signed: m.major, Inexact: n.isInexact(m),
+		}
+		if m.product && !m.main {
+			q.Rank = invariant.Minor
+		}
+		if !n.HasInstances() {
+			q.Says = n.Table.Name + "." + q.Says
+		}
+		gauges = append(gauges, &gauge{Quantity: q, datum: n.datumOf(m, action), read: func(f *family) float64 { return m.of(f.head.values) }})
+	}
+	return gauges
+}
+
+// flags returns the columns outside the state that may go together with it: statuses, the kind, marks, and what gets filled in.
+func (n *Node) flags() []*axis {
+	flags := slices.Clone(n.sides)
+	if kind, _ := n.kind(); kind != nil {
+		flags = append(flags, kind)
+	}
+	for _, c := range n.Table.Columns {
+		isTaken := n.state.has(c.Name) || state(flags).has(c.Name) || slices.Contains(n.numbers, c.Name)
+		isRoutine := bookkeepingWords.has(markName(c.Name)) || c.Kind == schema.JSON || c.Generated
+		mark := n.markOf(c.Name)
+		mayBeUnsent := c.Kind == schema.Text && !n.hasOldRows // an update does not repeat a large value
+		if !isTaken && !isRoutine && !mayBeUnsent && (state{mark}).changes(n.seen) >= few {
+			flags = append(flags, mark)
+		}
+	}
+	return flags[:min(len(flags), spec.MaxDataFields)]
+}
+
+// flagGauges returns one for a mark, or one for each value of a status.
+func (n *Node) flagGauges(a *axis, action, operand string) (gauges []*gauge) {
+	d := &datum{action: action, name: a.column, kind: typesv1.DataType_DATA_TYPE_TEXT, of: n, columns: []string{a.column}, value: a.expression(after)}
+	add := func(name, value, is, isNot string, holds func(schema.Row) bool) {
+		q := invariant.Quantity{
+			Kind: invariant.Flag, Name: name, Says: a.column + " is " + value, Denies: a.column + " is not " + value,
+			Plus: is, Minus: isNot, Family: n.Name + "." + a.column,
+		}
+		gauges = append(gauges, &gauge{Quantity: q, datum: d, read: func(f *family) float64 {
+			if holds(f.head.values) {
+				return 1
+			}
+			return 0
+		}})
+	}
+	if a.isMark {
+		d.name = "has_" + a.column
+		d.kind = typesv1.DataType_DATA_TYPE_BOOL
+		d.value = a.test(after, true)
+		add(a.column, "set", field(operand, d.name), "!"+field(operand, d.name), a.isSet)
+		return gauges
+	}
+	values := state{a}.values(n.seen.versions)
+	for _, value := range values[:min(len(values), maxUnnamed)] {
+		compared := func(operator string) string { return field(operand, d.name) + operator + strconv.Quote(value) }
+		add(a.column+"_"+value, value, compared(" == "), compared(" != "), func(row schema.Row) bool { return a.of(row) == value })
+	}
+	return gauges
+}
+
+// gauge returns one that adds up a value of the rows.
+func (t *tally) gauge(value func(schema.Row) float64) *gauge {
+	scope := t.of
+	for n := t.of; n != t.owner; n = n.Parent {
+		if n.HasInstances() {
+			scope = n
+		}
+	}
+	q := invariant.Quantity{Rank: t.rank, Name: t.name, Path: t.of.path(), Scope: scope.Name, Part: t.kind}
+	if t.incidental {
+		q.Rank = max(q.Rank, invariant.Remote)
+	}
+	return &gauge{Quantity: q, tally: t, read: func(f *family) (sum float64) {
+		if f.head.found && t.of.partial != "" {
+			return math.NaN()
+		}
+		for _, r := range f.below[t.of] {
+			if (t.states == nil || slices.Contains(t.states, r.state)) && t.has(r.values) {
+				sum += value(r.values)
+			}
+		}
+		return sum
+	}}
+}
+
+func (p part) has(row schema.Row) bool { return p.selects == nil || p.selects(row) }
+
+func (t *tally) countGauge() *gauge {
+	g := t.gauge(func(schema.Row) float64 { return 1 })
+	g.Kind = invariant.Count
+	g.Says = t.qualified("rows of " + t.of.Table.Name)
+	g.Plus = field("count", t.add())
+	g.Minus = field("count", t.remove())
+	g.Family = t.of.Name
+	if t.of.owner() != t.owner && !(t.of.movesMoney() && t.label == "") {
+		g.Rank = invariant.Remote
+	}
+	return g
+}
+
+// sumGauge turns the sign of rows that are all negative, so that a bound on refunds is always an upper one.
+func (t *tally) sumGauge(m *measure) *gauge {
+	n := t.of
+	rows := where(n.seen.versions, t.has)
+	above := slices.ContainsFunc(rows, func(row schema.Row) bool { return m.of(row) > 0 })
+	below := slices.ContainsFunc(rows, func(row schema.Row) bool { return m.of(row) < 0 })
+	sign, adds, removes, noun := 1.0, t.add(), t.remove(), "sum"
+	if below && !above {
+		sign, adds, removes, noun = -1, removes, adds, "negated sum"
+	}
+	g := t.gauge(func(row schema.Row) float64 { return sign * m.of(row) })
+	g.datum = n.datumOf(m, t.add())
+	g.Says = t.qualified(fmt.Sprintf("the %s of %s.%s", noun, n.Table.Name, m))
+	g.Plus = field(field("sum", adds), m.name())
+	g.Minus = field(field("sum", removes), m.name())
+	g.Family = n.familyOf(m)
+	g.Main = m.main
+	g.Moves = m.main && n.movesMoney()
+	g.Returns = g.Moves && refundWords.in(t.name)
+	g.Signed = above && below
+	g.Inexact = n.isInexact(m)
+	if !m.main {
+		g.Name += "_" + m.name()
+	}
+	isPrice := !m.main && n.main() != nil && g.Family == n.familyOf(n.main())
+	switch {
+	case t.rank == invariant.Unwanted:
+		g.Rank = invariant.Remote
+	case isPrice || m.product && !m.main:
+		g.Rank = max(g.Rank, invariant.Minor)
+	}
+	return g
+}
+
+// movesMoney reports whether the names suggest that each row of a child moves an amount once.
+func (n *Node) movesMoney() bool {
+	isNamed := moneyWords.ends(n.Table.Name) || len(n.state) > 0 && (vocabulary{"amount"}).in(n.Amount())
+	return n.main() != nil && isNamed && !n.isLine()
+}

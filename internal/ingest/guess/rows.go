@@ -1,0 +1,116 @@
+package guess
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/ingest/schema"
+)
+
+// few rows show that an application does a thing as a rule, and many that it does not do the opposite.
+const few, many = 5, 30
+
+// seen is what a watch has shown of one table.
+type seen struct {
+	// versions has each row as it was found, and after each change. latest has the last version of each.
+	versions, latest []schema.Row
+	inserts          []schema.Row
+	// updates has those whose old rows are known.
+	updates []schema.Change
+}
+
+func seenOf(t *schema.Table, w schema.Watch) (s seen) {
+	places := map[string]int{}
+	note := func(row schema.Row) {
+		key := identity(t, row)
+		if _, known := places[key]; !known {
+			places[key] = len(s.latest)
+			s.latest = append(s.latest, nil)
+		}
+		s.latest[places[key]] = row
+		s.versions = append(s.versions, row)
+	}
+	for _, row := range w.Rows[t] {
+		note(row)
+	}
+	for _, commit := range w.Commits {
+		for _, c := range commit {
+			if c.Table != t || c.After == nil {
+				continue
+			}
+			switch place, known := places[identity(t, c.After)]; {
+			case c.Before == nil:
+				s.inserts = append(s.inserts, c.After)
+			case len(c.Before) > len(t.PrimaryKey()):
+				s.updates = append(s.updates, c)
+			case known:
+				c.Before = s.latest[place]
+				s.updates = append(s.updates, c)
+			}
+			note(c.After)
+		}
+	}
+	return s
+}
+
+// changesOf returns the updates that changed a column.
+func (s seen) changesOf(column string) []schema.Change {
+	return where(s.updates, func(u schema.Change) bool { return u.Before[column] != u.After[column] })
+}
+
+// identity tells the rows of a table apart.
+func identity(t *schema.Table, row schema.Row) string {
+	if len(t.Key) == 0 {
+		return fmt.Sprint(row)
+	}
+	return valuesOf(row, t.Key)
+}
+
+// valuesOf joins the values of some columns of a row, as the id of an instance does. It returns "" if one is null.
+func valuesOf(row schema.Row, columns []string) string {
+	var values []string
+	for _, c := range columns {
+		if row[c] == "" {
+			return ""
+		}
+		values = append(values, row[c])
+	}
+	return strings.Join(values, ":")
+}
+
+// groupedBy leaves out the rows in which one of the columns is null.
+func groupedBy(rows []schema.Row, columns []string) map[string][]schema.Row {
+	groups := map[string][]schema.Row{}
+	for _, row := range rows {
+		if key := valuesOf(row, columns); key != "" {
+			groups[key] = append(groups[key], row)
+		}
+	}
+	return groups
+}
+
+// distinct returns the values of a column, sorted and without null.
+func distinct(rows []schema.Row, column string) []string {
+	return slices.Sorted(maps.Keys(groupedBy(rows, []string{column})))
+}
+
+// numberIn counts null as 0.
+func numberIn(row schema.Row, column string) float64 {
+	number, _ := strconv.ParseFloat(row[column], 64)
+	return number
+}
+
+// where returns the elements of a list that pass a test.
+func where[T any](list []T, passes func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(element T) bool { return !passes(element) })
+}
+
+// without returns the elements of a list that another list lacks.
+func without[T comparable](list, others []T) []T {
+	return where(list, func(element T) bool { return !slices.Contains(others, element) })
+}
+
+func sortedSet(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }

@@ -1,0 +1,167 @@
+package invariant
+
+import (
+	"math"
+	"slices"
+)
+
+// surprise is the least evidence for what a condition requires or excludes: chance must explain it less than once in e^surprise.
+const surprise = 5
+
+// A condition selects moments: by a state, or by a quantity that is not 0.
+type condition struct {
+	state  string
+	guard  *Quantity
+	places []int
+}
+
+// A trait is a claim about one quantity, with the shares of all instances that ever break it, and that do so at their last moment.
+type trait struct {
+	claim
+	ever, finally float64
+}
+
+func (f *finder) statesOf(places []int) (states []string) {
+	for _, place := range places {
+		if state := f.moments[place].State; !slices.Contains(states, state) {
+			states = append(states, state)
+		}
+	}
+	slices.Sort(states)
+	return states
+}
+
+// conditions returns the states, and then the flags and the children that the state does not tell.
+func (f *finder) conditions() (all []condition) {
+	if states := f.statesOf(f.all); len(states) > 1 {
+		for _, state := range states {
+			all = append(all, condition{state: state, places: where(f.all, func(place int) bool { return f.moments[place].State == state })})
+		}
+	}
+	for _, q := range f.quantities {
+		if q.Kind == Amount || q.Rank != Major {
+			continue
+		}
+		places := where(f.all, func(place int) bool { return isNonzero(q.Values[place]) })
+		states := f.statesOf(places)
+		inStates := where(f.all, func(place int) bool { return slices.Contains(states, f.moments[place].State) })
+		if len(inStates) > len(places) {
+			all = append(all, condition{guard: q, places: places})
+		}
+	}
+	return all
+}
+
+// traits returns the claims about single quantities that do not always hold.
+func (f *finder) traits() (all []trait) {
+	for _, q := range f.quantities {
+		var relations []relation
+		switch {
+		case q.Rank == Unwanted:
+			relations = []relation{zero}
+		case q.Rank != Major:
+		case q.Kind != Amount:
+			relations = []relation{zero, nonzero}
+		case q.isOwn() && slices.Min(q.Values) < 0:
+			relations = []relation{zero, notNegative, notPositive}
+		case q.isOwn():
+			relations = []relation{zero, nonzero}
+		case q.Signed:
+			relations = []relation{zero}
+		}
+		for _, r := range relations {
+			c := about(q, r)
+			share := func(places []int) float64 { return float64(f.weigh(c, places).broken.n) / float64(len(f.last)) }
+			all = append(all, trait{c, share(f.all), share(f.last)})
+		}
+	}
+	return all
+}
+
+// findConditional finds what holds in some states, or while a flag is set, or while a child exists.
+func (f *finder) findConditional() {
+	conditions := f.conditions()
+	for _, c := range conditions {
+		if c.guard == nil || c.guard.Kind == Flag {
+			f.compareUnder(c)
+		}
+	}
+	for _, t := range f.traits() {
+		for _, c := range conditions {
+			if !c.mayDecide(t.claim) {
+				continue
+			}
+			if e := f.weigh(t.claim, c.places); e.isHardlyBroken() && t.isShownBy(e.watched.n) {
+				f.require(t.claim, c, e)
+			}
+		}
+	}
+}
+
+// mayDecide leaves out tautologies, and the pairs that would mostly be habits.
+func (c condition) mayDecide(t claim) bool {
+	q := t.left[0]
+	switch {
+	case c.guard == nil:
+		return true
+	case c.guard.Kind == Flag:
+		return q.Family != c.guard.Family
+	}
+	return t.relation == nonzero && (q.Kind == Flag || q.Kind == Count && !q.isKin(c.guard))
+}
+
+// isShownBy reports whether so many instances would hardly all have a trait by chance.
+func (t trait) isShownBy(n int) bool {
+	share := t.finally
+	if n >= many {
+		share = t.ever
+	}
+	return -float64(n)*math.Log(1-min(share, 0.5)) >= surprise
+}
+
+// compareUnder finds the equations under a condition, and the payments that then cover the total.
+func (f *finder) compareUnder(under condition) {
+	var equated []*Quantity
+	accept := func(q *Quantity, c claim) bool {
+		e := f.weigh(c, under.places)
+		if !e.isRarelyBroken() || !e.showsEquation(c) || e.live.n < few {
+			return false
+		}
+		equated = append(equated, q)
+		f.require(c, under, e)
+		return true
+	}
+	f.solve(where(under.places, func(place int) bool { return f.moments[place].Watched }), Minor, accept)
+	pool := f.numbers()
+	for _, total := range where(pool, func(q *Quantity) bool { return q.isOwn() && q.Main }) {
+		for _, paid := range pool {
+			if paid != total && f.suggests(paid, moves) && !slices.ContainsFunc(equated, paid.overlaps) {
+				accept(paid, between(total, atMost, paid))
+			}
+		}
+	}
+}
+
+// require adds a claim for a condition, unless the states require it already.
+func (f *finder) require(c claim, under condition, e evidence) {
+	v := &Invariant{claim: c, guard: under.guard, idle: f.idleFor(c)}
+	for _, known := range f.found {
+		if !known.is(c) || known.guard != nil {
+			continue
+		}
+		lacking := where(f.statesOf(under.places), func(state string) bool { return !slices.Contains(known.states, state) })
+		if known.states == nil || len(lacking) == 0 {
+			return
+		}
+		if under.guard == nil {
+			v = known
+		}
+	}
+	if v.states == nil {
+		f.found = append(f.found, v)
+	}
+	if under.guard == nil {
+		v.states = append(v.states, under.state)
+	}
+	v.Broken += e.broken.n
+}

@@ -1,0 +1,163 @@
+// Package invariant finds what was true of the rows of an instance after every transaction: equal amounts, bounds, and values that a
+// state has or lacks. It knows neither tables nor names. Its caller measures quantities, and says what their names suggest.
+//
+// Each invariant that holds by chance will raise false alarms. So an equation needs several different values, a bound must be reached
+// or be broken by the values of other instances, and a state must have had enough instances to show what it lacks.
+//
+// Existing rows are at rest. They can refute any invariant, but they do not show what holds between the transactions of one request.
+// So they support only the invariants within a row, and the bounds of money that moves.
+package invariant
+
+import (
+	"slices"
+	"strings"
+)
+
+// A Moment is an instance after a transaction, or as it was found.
+type Moment struct {
+	// Instance is a positive number. The moments of an instance stand together, in their order.
+	Instance int
+	State    string
+	// Watched is set after a transaction, and CalledOff in a state such as cancelled.
+	Watched, CalledOff bool
+}
+
+// Kind says what the values of a Quantity are.
+type Kind uint8
+
+// An Amount is a column or a sum, a Count is a number of child rows, and a Flag is 0 or 1.
+const (
+	Amount Kind = iota
+	Count
+	Flag
+)
+
+// Rank says in which invariants a Quantity may stand. The more quantities are tried, the more invariants hold by chance.
+type Rank uint8
+
+const (
+	// Major quantities stand in any invariant.
+	Major Rank = iota
+	// Minor quantities stand in equations.
+	Minor
+	// Remote quantities stand in equations that hold in every state.
+	Remote
+	// Unwanted quantities are counts that a state may require to be 0.
+	Unwanted
+)
+
+// A Quantity is a number that an instance has at each moment.
+type Quantity struct {
+	Kind Kind
+	Rank Rank
+	// Values has an element for each moment, which is NaN if it is unknown.
+	Values []float64
+
+	// Name is for the names of rules. Says is a noun for an amount, a plural for a count, and a clause for a flag, as Denies is.
+	Name, Says, Denies string
+	// A rule reads Plus, and subtracts Minus unless that is empty. For a flag, they are its condition and the opposite.
+	Plus, Minus string
+
+	// Path leads from the instance to the table of its rows, with a slash after each table. It is empty for the instance's own row.
+	Path string
+	// Scope is the same for quantities whose relations are checked further down, for each child by itself.
+	Scope string
+	// Family is the same for the quantities of one column. They may count the same rows, unless each has another Part.
+	Family, Part string
+
+	// Main is set for the chief amount of its table, Moves for a sum such as that of payments, and Returns for money that goes back.
+	Main, Moves, Returns bool
+	// Limit is set if its name says that it is a maximum, Signed if it may be negative although each row passes its own checks, and
+	// Inexact if it is subject to rounding.
+	Limit, Signed, Inexact bool
+}
+
+func (q *Quantity) isOwn() bool { return q.Path == "" }
+
+func (q *Quantity) overlaps(other *Quantity) bool {
+	disjoint := q.Part != "" && other.Part != "" && q.Part != other.Part
+	return q.Family == other.Family && !disjoint
+}
+
+// isKin reports whether the rows of one quantity lead to those of the other.
+func (q *Quantity) isKin(other *Quantity) bool {
+	return strings.HasPrefix(q.Path, other.Path) || strings.HasPrefix(other.Path, q.Path)
+}
+
+// An Invariant is a claim with the moments at which it applies.
+type Invariant struct {
+	claim
+	// It applies in states, outside except, or while guard is not 0. At most one of them is set.
+	states, except []string
+	guard          *Quantity
+	// idle has columns that were always 0. Nobody knows their part in an equation, so it applies only while they are.
+	idle []*Quantity
+	// Broken counts the instances that break it. Refuted is set if they are too many, although the names suggest it.
+	Broken  int
+	Refuted bool
+}
+
+// Quantities returns all that it reads.
+func (v *Invariant) Quantities() []*Quantity {
+	all := slices.Concat(v.terms(), v.idle)
+	if v.guard != nil {
+		all = append(all, v.guard)
+	}
+	return all
+}
+
+// Compares reports whether it holds, and relates a quantity to another amount.
+func (v *Invariant) Compares(q *Quantity) bool {
+	return len(v.right) > 0 && !v.Refuted && slices.Contains(v.terms(), q)
+}
+
+// A finder gathers invariants.
+type finder struct {
+	moments []Moment
+	// all has the places of all moments, and last those of the last moment of each instance.
+	all, last  []int
+	quantities []*Quantity
+	// derived has the equation that always gives a quantity from earlier ones.
+	derived map[*Quantity]claim
+	// bounded has the quantities that have a bound which they reach.
+	bounded map[*Quantity]bool
+	idle    []*Quantity
+	found   []*Invariant
+}
+
+// Find returns the invariants of some moments, those that say most first. Of equal quantities, it prefers the earlier one.
+func Find(moments []Moment, quantities []*Quantity) []*Invariant {
+	f := &finder{moments: moments, derived: map[*Quantity]claim{}, bounded: map[*Quantity]bool{}}
+	for i, m := range moments {
+		f.all = append(f.all, i)
+		if i+1 == len(moments) || moments[i+1].Instance != m.Instance {
+			f.last = append(f.last, i)
+		}
+	}
+	for _, q := range quantities {
+		isTwin := func(earlier *Quantity) bool { return q.overlaps(earlier) && slices.Equal(q.Values, earlier.Values) }
+		switch {
+		case slices.ContainsFunc(f.quantities, isTwin):
+		case slices.ContainsFunc(q.Values, isNonzero):
+			f.quantities = append(f.quantities, q)
+		case q.isOwn() && q.Kind == Amount && q.Rank == Major:
+			f.idle = append(f.idle, q)
+		}
+	}
+	f.findEquations()
+	f.findBounds()
+	f.findConditional()
+	f.findSingles()
+	f.findSigns()
+	return f.found
+}
+
+// where returns the elements of a list that pass a test.
+func where[T any](list []T, passes func(T) bool) (found []T) {
+	for _, element := range list {
+		if passes(element) {
+			found = append(found, element)
+		}
+	}
+	return found
+}

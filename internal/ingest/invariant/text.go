@@ -1,0 +1,120 @@
+package invariant
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+// Rule returns the invariant as a rule without actions. Its description has no full stop, and its name may not be unique.
+func (v *Invariant) Rule() spec.Rule {
+	r := spec.Rule{Name: v.name(), Require: v.expression()}
+	var when []string
+	opening := "Always"
+	switch {
+	case v.states != nil:
+		when = append(when, Among("state", v.states))
+		opening = "In " + strings.Join(v.states, " or ")
+	case v.except != nil:
+		when = append(when, "!("+Among("state", v.except)+")")
+		opening = "Except in " + strings.Join(v.except, " or ")
+	case v.guard != nil:
+		guard := about(v.guard, nonzero)
+		when = append(when, guard.expression())
+		opening = "If " + guard.clause()
+		r.Name += "-if-" + v.guard.Name
+	}
+	r.Description = opening + ", " + v.clause()
+	word := " while "
+	for _, q := range v.idle {
+		when = append(when, about(q, zero).expression())
+		r.Description += word + about(q, zero).clause()
+		word = " and "
+	}
+	r.When = strings.Join(when, " && ")
+	return r
+}
+
+// Among returns the condition that an expression has one of some texts, in the language of rules and in that of mappings.
+func Among(expression string, texts []string) string {
+	if len(texts) == 1 {
+		return expression + " == " + strconv.Quote(texts[0])
+	}
+	return expression + " in [" + joined(texts, ", ", strconv.Quote) + "]"
+}
+
+func joined[T any](list []T, separator string, text func(T) string) string {
+	var texts []string
+	for _, element := range list {
+		texts = append(texts, text(element))
+	}
+	return strings.Join(texts, separator)
+}
+
+func (c claim) name() string {
+	name := func(q *Quantity) string { return q.Name }
+	if c.relation == equal && len(c.terms()) > 2 {
+		return c.left[0].Name + "-adds-up"
+	}
+	format := [...]string{
+		equal: "%s-equals-", atMost: "%s-within-", zero: "no-%s", nonzero: "has-%s", single: "one-%s",
+		notNegative: "%s-not-negative", notPositive: "%s-not-positive",
+	}[c.relation]
+	return fmt.Sprintf(format, joined(c.left, "-and-", name)) + joined(c.right, "-and-", name)
+}
+
+func (q *Quantity) expression() string {
+	if q.Minus == "" {
+		return q.Plus
+	}
+	return q.Plus + " - " + q.Minus
+}
+
+func (c claim) expression() string {
+	first := c.left[0]
+	left := joined(c.left, " + ", (*Quantity).expression)
+	right := joined(c.right, " + ", (*Quantity).expression)
+	switch {
+	case first.Kind == Flag && c.relation == zero:
+		return first.Minus
+	case first.Kind == Flag:
+		return first.Plus
+	case c.slack() == rounding && c.relation == equal:
+		return fmt.Sprintf("%s <= %s + %v && %[1]s >= %[2]s - %[3]v", left, right, rounding)
+	case c.slack() == rounding:
+		return fmt.Sprintf("%s <= %s + %v", left, right, rounding)
+	}
+	operators := [...]string{equal: " == ", atMost: " <= ", zero: " == 0", nonzero: " != 0", single: " <= 1", notNegative: " >= 0", notPositive: " <= 0"}
+	return left + operators[c.relation] + right
+}
+
+func (q *Quantity) noun() string {
+	if q.Kind == Count {
+		return "the number of " + q.Says
+	}
+	return q.Says
+}
+
+func (c claim) clause() string {
+	switch first := c.left[0]; {
+	case first.Kind == Flag && c.relation == zero:
+		return first.Denies
+	case first.Kind == Flag:
+		return first.Says
+	case first.Kind == Count && c.relation == zero:
+		return "there are no " + first.Says
+	case first.Kind == Count && c.relation == nonzero:
+		return "there are " + first.Says
+	}
+	verbs := [...]string{
+		equal: " equals ", atMost: " is at most ", zero: " is 0", nonzero: " is not 0", single: " is at most 1",
+		notNegative: " is at least 0", notPositive: " is at most 0",
+	}
+	text := joined(c.left, " plus ", (*Quantity).noun) + verbs[c.relation] + joined(c.right, " plus ", (*Quantity).noun)
+	if c.slack() == rounding {
+		text += ", but for rounding"
+	}
+	return text
+}
