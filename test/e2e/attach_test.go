@@ -85,7 +85,7 @@ func TestAttach(t *testing.T) {
 	d.sql("call shop(60, true)") // only the history shows returns
 	d.sql(`insert into refunds (payment_id, amount) select id, amount from payments where "orderId" = 13`)
 
-	run(3, "spex attach order_lines --out x", "public.order_lines has no column that looks like a status")
+	run(3, "spex attach ledger --out x", "public.ledger has no status column")
 	run(3, "spex attach Order --out x", `has no table "Order": did you mean "order"?`)
 	run(2, "spex attach order --out x --amount sum", `--amount: order has no column "sum"`)
 	const attach = "spex attach order --out 'my shop' --for 1h"
@@ -95,15 +95,19 @@ func TestAttach(t *testing.T) {
 	watch := d.shell(attach)
 	d.await("the watch", func() bool { return strings.Contains(watch.output(), "watching order") })
 	d.sql("call shop(60, false)")
-	d.sql(`insert into "order" (id, state) values (0, e'\n')`) // its warning shows that all is read
-	d.await("the last change", func() bool { return strings.Contains(watch.output(), "skipped a bad record") })
-	watch.end(syscall.SIGINT)
+	d.sql(`insert into "order" (id, state) values (0, e'\n')`)
+	d.endWatch(watch, "order_fees")
 	d.sql(`delete from "order" where id = 0`)
 	overRefunded := "payment-" + d.sql(`select id from payments where "orderId" = 13`)[0][0]
-	expectParts(t, watch.output(), "goods+shippingCost", "payment-covered: ", "order_history", "left out: users", "Rows that break a proposed rule\n  "+overRefunded, "1 row could not be mapped",
-		"goods+shippingCost is at least the sum of order_lines", "is checked, and not net_amount", "order_ledger leads to ledger", "The deletion of a row of order is listed as not checked, unless it is ", "No row of order_fees was seen")
-	if strings.Contains(watch.output(), "order-fee") || strings.Contains(watch.output(), "order_fee-") {
-		t.Errorf("an empty table has a rule:\n%s", watch.output())
+	expectParts(t, watch.output(), overRefunded+" breaks refund-within-amount", "1 row could not be mapped", "order.net_amount", "since order_fees was truncated")
+	if _, summary, _ := strings.Cut(watch.output(), "\nGuarded"); strings.Count(summary, "\n") > 25 {
+		t.Errorf("the summary does not fit on a screen:%s", summary)
+	}
+	report := run(0, "cat 'my shop/report.txt'", "is at most goods plus shippingCost", "order_history", "users: it refers to order",
+		"goods equals the sum of order_lines.quantity*unit_price", "ledger: ", "order_fees: no row was seen",
+		"The deletion of a row of order is listed as not checked, unless it is ")
+	if strings.Contains(report, "order-fee") {
+		t.Errorf("an empty table has a rule:\n%s", report)
 	}
 	if slots := d.sql("select 1 from pg_replication_slots where not temporary"); len(slots) > 0 {
 		t.Error("a slot is left")
@@ -126,6 +130,7 @@ func TestAttach(t *testing.T) {
 	d.sql("insert into order_fees (order_id, amount) values (5, 1); update order_fees set amount = 2")
 	d.sql("delete from order_lines where order_id = 41")   // cancelled
 	want := []string{overRefunded, "order-37", "order-47"} // these get the rows of others
+	want = append(want, "order-3")                         // it is shipped, and its parcel goes back
 	for _, fault := range []string{
 		`update "order" set state = 'shipped' where id = 11 returning 'order-' || id`,
 		`update "order" set goods = 1 where id = 12 returning 'order-' || id`,
@@ -151,7 +156,7 @@ func TestAttach(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("flagged %v\nwant %v\n%s", got, want, run(0, "spex deviations"))
 	}
-	if out := run(0, "spex deviations"); strings.Contains(out, `"refund-covered" is unchecked`) || strings.Contains(ingest.output(), "bad record") {
+	if out := run(0, "spex deviations"); strings.Contains(out, `" is unchecked`) || strings.Contains(ingest.output(), "bad record") {
 		t.Errorf("not all was checked:\n%s\n%s", out, ingest.output())
 	}
 
@@ -228,7 +233,7 @@ insert into payments (order_id, status, amount) select id, (array['settled', 'fa
 	}
 	run("spex attach orders --out out")
 	run(`psql "$DATABASE_URL" -f out/prepare.sql`)
-	expectParts(t, run("spex attach orders --out out --for 1ms"), "payment-still-covered: ")
+	expectParts(t, run("spex attach orders --out out --for 1ms"), "payments.amount (settled) is at most total")
 	expectParts(t, run("cat out/mapping.yaml"), "ignore: [failed]", "forget_in: [cancelled]")
 	run("spex spec apply out/specs/*.yaml")
 	d.sql("insert into payments (order_id, status, amount) values (999, 'settled', 1)")
@@ -238,8 +243,8 @@ insert into payments (order_id, status, amount) select id, (array['settled', 'fa
 	d.sql("insert into payments (order_id, status, amount) values (8, 'booked', 1)")
 	d.awaitSlot()
 	list := strings.Join(strings.Fields(run("spex deviations")), " ")
-	expectParts(t, list, `of "order-2" breaks rule "payment-still-covered"`, `deleted in the state "open"`, "add booked to ignore", "are in no total")
-	if strings.Contains(list, "order-6") || strings.Contains(list, `covered" is unchecked`) {
+	expectParts(t, list, `of "order-2" breaks rule "payment-within-total"`, `deleted in the state "open"`, "add booked to ignore", "are in no total")
+	if strings.Contains(list, "order-6") || strings.Contains(list, `" is unchecked`) {
 		t.Error(list)
 	}
 	ingest.end(syscall.SIGTERM)
@@ -262,12 +267,12 @@ create index on payments (no);
 alter table payments add foreign key (shop, no) references invoices not valid;
 alter table refunds add foreign key (shop, no) references invoices not valid`)
 	var j *shellJob
-	for _, line := range []string{"spex attach invoices --out out", `psql "$DATABASE_URL" -f out/prepare.sql`, "spex attach invoices --out out --for 1ms"} {
+	for _, line := range []string{"spex attach invoices --out out", `psql "$DATABASE_URL" -f out/prepare.sql`, "spex attach invoices --out out --for 1ms", "cat out/report.txt"} {
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "from 2000 existing rows", "No new row of payments takes their sum above total", "(held in 2000 of 2000)",
-		"The existing rows of refunds are in no totals: it is large, and has no index on shop, no", "\nNo row of the sample breaks")
+	expectParts(t, j.output(), "from 2000 existing rows", "the sum of payments.amount is at most total", "(held in 2000 of 2000)",
+		"refunds: it is large, and has no index on shop, no")
 }
 
 // A table that gives no rule does not read as checked, and its files raise no warning.
@@ -280,7 +285,7 @@ func TestAttachWithoutRules(t *testing.T) {
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "\nNo rule was proposed", "no transition was seen, so each change of status will be a deviation")
+	expectParts(t, j.output(), "No rule was proposed", "so each change will be a deviation")
 	<-d.shell("spex spec apply out/specs/*.yaml").done
 	ingest := d.shell("spex ingest out/mapping.yaml")
 	d.await("the existing rows", func() bool { return strings.Contains(ingest.output(), "following changes") })
@@ -326,10 +331,9 @@ end $$; call book(1, 5)`)
 		d.sql(`call "Shop".book(%d, %[1]d)`, i)
 	}
 	d.sql(`insert into "Shop"."Booking" ("State") values (e'\n')`)
-	d.await("the last change", func() bool { return strings.Contains(watch.output(), "skipped a bad record") })
-	watch.end(syscall.SIGINT)
+	d.endWatch(watch, `"Shop".shipments`)
 	d.sql(`delete from "Shop"."Booking" where code is null`)
-	expectParts(t, watch.output(), "1 row could not be mapped", "The status of shipments is not checked, since no row of it was seen.")
+	expectParts(t, watch.output(), "1 row could not be mapped", "Shop.shipments", "no row was seen")
 
 	expectParts(t, run("spex spec apply out/specs/*.yaml"), "booking version 1 applied", "charge version 1 applied")
 	ingest := d.shell("spex ingest out/mapping.yaml")
@@ -340,6 +344,12 @@ end $$; call book(1, 5)`)
 	if _, flagged := d.histories(); !slices.Equal(slices.Collect(maps.Keys(flagged)), want) || regexp.MustCompile("bad record|has no state").MatchString(ingest.output()) {
 		t.Errorf("flagged %v, want %v\n%s\n%s", flagged, want, run("spex deviations"), ingest.output())
 	}
+}
+
+// endWatch ends that of spex attach once it has read every change so far. It takes one of the watched tables that is empty.
+func (d *database) endWatch(watch *shellJob, table string) {
+	d.sql("truncate %s", table)
+	<-watch.done
 }
 
 // awaitSlot waits until Spex has every change so far.
@@ -369,9 +379,9 @@ create table payments (id serial primary key, invoice_id int not null, amount in
 insert into invoices select i, '2026-03-01', 1, 30 from generate_series(1, 50) i;
 insert into payments (invoice_id, amount) select id, total from invoices`)
 	var j *shellJob
-	for _, line := range []string{"spex attach invoices --out out", `psql "$DATABASE_URL" -f out/prepare.sql`, "spex attach invoices --out out --for 1ms"} {
+	for _, line := range []string{"spex attach invoices --out out", `psql "$DATABASE_URL" -f out/prepare.sql`, "spex attach invoices --out out --for 1ms", "cat out/report.txt"} {
 		j = d.shell(line)
 		<-j.done
 	}
-	expectParts(t, j.output(), "No new row of payments takes their sum above total", "Rows of invoices are told apart by id,")
+	expectParts(t, j.output(), "the sum of payments.amount is at most total", "Rows of invoices are told apart by id,")
 }

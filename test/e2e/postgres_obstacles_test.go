@@ -36,7 +36,7 @@ insert into order_history select id, 'paid', '2026-01-01 10:00:00.5' from orders
 	}
 	run("spex attach orders --out out")
 	run(`psql "$DATABASE_URL" -f out/prepare.sql`)
-	expectParts(t, run("spex attach orders --out out --for 1ms"), "No new row of payments takes their sum above total", "(held in 50 of 50)", "60 with a history")
+	expectParts(t, run("spex attach orders --out out --for 1ms"), "the sum of payments.amount is at most total", "60 with a history")
 	run("spex spec apply out/specs/*.yaml")
 	follow().end(syscall.SIGTERM)
 
@@ -56,7 +56,7 @@ insert into order_history select id, 'paid', '2026-01-01 10:00:00.5' from orders
 	d.awaitSlot()
 	states, flagged := d.histories()
 	listed := run("spex deviations")
-	if len(states) != 60 || !slices.Equal(slices.Sorted(maps.Keys(flagged)), []string{"order-no2", "order-no3"}) || !strings.Contains(listed, "3 deviations in 7 steps") {
+	if len(states) != 60 || !slices.Equal(slices.Sorted(maps.Keys(flagged)), []string{"order-no2", "order-no3"}) || !strings.Contains(listed, "2 deviations in 12 steps") {
 		t.Errorf("%d instances, of which %v are flagged\n%s\n%s", len(states), flagged, listed, ingest.output())
 	}
 }

@@ -13,9 +13,9 @@ func TestNoEditIsLost(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
 	write := func(names ...string) {
 		t.Helper()
-		var specs []Spec
+		var specs []*Spec
 		for _, name := range names {
-			specs = append(specs, Spec{Node: &guess.Node{Name: name}, Draft: &mine.Draft{Text: []byte("name: " + name + "\n")}})
+			specs = append(specs, &Spec{Guard: &guess.Guard{Node: &guess.Node{Name: name}}, Draft: &mine.Draft{Text: []byte("name: " + name + "\n")}})
 		}
 		if err := d.WriteAll([]byte("name: m\n"), specs); err != nil {
 			t.Fatal(err)

@@ -216,7 +216,7 @@ func (n *Node) addProducts(columns []string, sizes map[string]float64) {
 // isLevel reports whether a column of a child tells how things stand: from one row of a parent to the next, it moves by another column.
 func (n *Node) isLevel(column string, others []string) bool {
 	pairs, explained := 0, 0
-	for _, rows := range groupedBy(n.seen.latest, n.columns) {
+	for _, rows := range n.siblings() {
 		for i := 1; i < len(rows); i++ {
 			step := math.Abs(numberIn(rows[i], column) - numberIn(rows[i-1], column))
 			explains := func(other string) bool {

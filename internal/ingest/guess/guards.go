@@ -145,7 +145,12 @@ func hintFor(v *invariant.Invariant) mine.Hint {
 	return h
 }
 
+// declare lets a rule read a field. The mapping gives each instance its row first, but a specification cannot know that.
 func declare(h *mine.Hint, d *datum) {
+	isOfRow := d.action == rowAction || d.action == marksAction
+	if given := field("count", d.action) + " > 0"; isOfRow && !strings.Contains(h.When, given) {
+		h.When = strings.TrimPrefix(h.When+" && "+given, " && ")
+	}
 	switch d.kind {
 	case typesv1.DataType_DATA_TYPE_NUMBER:
 		h.Numbers = append(h.Numbers, d.name)
@@ -157,9 +162,9 @@ func declare(h *mine.Hint, d *datum) {
 }
 
 func (g *Guard) addHint(h mine.Hint) {
-	const maxRunes = 60
-	name := []rune(strings.ToLower(strings.NewReplacer("_", "-", " ", "-").Replace(h.Name)))
-	h.Name = unique(string(name[:min(len(name), maxRunes)]), "-", func(name string) bool {
+	const maxBytes = 120
+	name := strings.ToLower(strings.NewReplacer("_", "-", " ", "-").Replace(h.Name))
+	h.Name = unique(strings.ToValidUTF8(name[:min(len(name), maxBytes)], ""), "-", func(name string) bool {
 		return slices.ContainsFunc(g.Hints, func(o mine.Hint) bool { return o.Name == name })
 	})
 	g.Hints = append(g.Hints, h)

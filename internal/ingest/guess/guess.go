@@ -165,7 +165,10 @@ func (p *Plan) OldColumns(n *Node) []string {
 	for _, child := range p.children(n) {
 		columns = append(columns, child.targets...)
 	}
-	return columns
+	if n.isJournal() {
+		columns = append(columns, n.Parent.state[0].column)
+	}
+	return without(append(columns, n.deleted), []string{""})
 }
 
 func (p *Plan) children(n *Node) []*Node {

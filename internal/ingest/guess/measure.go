@@ -205,7 +205,7 @@ func (t *tally) gauge(value func(schema.Row) float64) *gauge {
 			scope = n
 		}
 	}
-	q := invariant.Quantity{Rank: t.rank, Name: t.name, Path: t.of.path(), Scope: scope.Name, Part: t.kind}
+	q := invariant.Quantity{Rank: t.rank, Name: t.name, Path: t.of.path(), Scope: scope.Name, Part: t.kind, Line: t.of.isLine()}
 	if t.incidental {
 		q.Rank = max(q.Rank, invariant.Remote)
 	}
@@ -231,6 +231,8 @@ func (t *tally) countGauge() *gauge {
 	g.Plus = field("count", t.add())
 	g.Minus = field("count", t.remove())
 	g.Family = t.of.Name
+	g.Main = t.isBase() || t.of.movesMoney() && t.label == ""
+	g.Moves = g.Main && t.of.movesMoney()
 	if t.of.owner() != t.owner && !(t.of.movesMoney() && t.label == "") {
 		g.Rank = invariant.Remote
 	}

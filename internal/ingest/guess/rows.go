@@ -92,6 +92,11 @@ func groupedBy(rows []schema.Row, columns []string) map[string][]schema.Row {
 	return groups
 }
 
+// siblings returns the rows of a child by their parents.
+func (n *Node) siblings() map[string][]schema.Row {
+	return groupedBy(where(n.seen.latest, func(row schema.Row) bool { return n.leads(row) != "" }), n.columns)
+}
+
 // distinct returns the values of a column, sorted and without null.
 func distinct(rows []schema.Row, column string) []string {
 	return slices.Sorted(maps.Keys(groupedBy(rows, []string{column})))

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/ingest/schema"
 )
 
 func TestSinceNeedsAMaintainedColumn(t *testing.T) {
@@ -15,20 +14,18 @@ func TestSinceNeedsAMaintainedColumn(t *testing.T) {
 		{both, "1 new T1 T1; 2 paid T1 T2", "", since},
 		{both + " status_changed_at:time", "1 paid T1 T2 T2", "", "since: e.after.status_changed_at "},
 		{" createdAt:localtime lastModified:localtime", "1 paid L1 L2", "", `since: timestamp(e.after.lastModified) + duration("12h")`},
-		{" updated_at:time", "1 new T1", "1 paid T2", since},
-		{" updated_at:time", "1 new T1", "1 new T2", "no row shows"},
-		{both, "1 new T1 T1; 2 paid T1 T2", "1 paid T1 T1", "has left updated_at as it was"},
+		{" updated_at:time", "1 new T1", "orders 1 status=paid updated_at=T2", since},
+		{" updated_at:time", "1 new T1", "orders 1 updated_at=T2", "no row shows"},
+		{both, "1 new T1 T1; 2 paid T1 T2", "orders 1 status=paid", "has left updated_at as it was"},
 		{both, "1 new T1 T1; 2 paid T1 T1; 3 sent T1 T2", "", "still has the time of creation"},
 		{"='new'" + both, "2 paid T1 T1; 3 sent T1 T2", "", "still has the time of creation"},
 		{" created_at:time address_updated_at:time", "1 paid T1 T2", "", "no column such as"},
 	} {
 		table := "orders: *id status:text" + c.columns + "\n+ "
-		p, err := planOf(table+times.Replace(c.rows), Options{})
+		p, err := planOf(table+times.Replace(c.rows), Options{}, times.Replace(c.later))
 		if err != nil {
 			t.Fatal(err)
 		}
-		tables, later := database(table + times.Replace(c.later))
-		p.Date(schema.Sample{Rows: map[*schema.Table][]schema.Row{p.Nodes[0].Table: later.Rows[tables[0]]}})
 		_, err = mapping.Parse("m.yaml", p.Mapping())
 		got := string(p.Mapping()) + p.Nodes[0].Since.Why
 		if err != nil || !strings.Contains(got, c.want) || strings.Contains(got, "since:") != strings.HasPrefix(c.want, "since:") {

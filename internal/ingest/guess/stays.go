@@ -1,7 +1,6 @@
 package guess
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -56,7 +55,7 @@ func (gs *Guards) addEdits(g *Guard, n *Node) {
 	for _, m := range n.measures {
 		for _, column := range m.columns {
 			matters := m.main || isAmount(*n.Table.Column(column)) || slices.Contains(g.compared, place{n, column})
-			action := "edit_" + cmp.Or(plain(column), column)
+			action := "edit_" + column
 			if !matters || slices.ContainsFunc(g.edits, func(e edit) bool { return e.action == action && e.of == n }) {
 				continue
 			}

@@ -36,7 +36,13 @@ func (t *tally) qualified(noun string) string {
 	if others := without(t.of.fates.known, t.states); len(t.states) > 2 && len(others) < len(t.states) {
 		states = strings.TrimSuffix("not "+strings.Join(others, " or "), "not ")
 	}
-	if which := without([]string{t.kind, states}, []string{""}); len(which) > 0 {
+	under := ""
+	for n := t.of.Parent; n != t.owner; n = n.Parent {
+		if len(n.fates.ended) > 0 {
+			under = "of a live " + n.Name
+		}
+	}
+	if which := without([]string{t.kind, states, under}, []string{""}); len(which) > 0 {
 		return noun + " (" + strings.Join(which, ", ") + ")"
 	}
 	return noun
@@ -61,13 +67,14 @@ func (n *Node) groups() (groups []group) {
 		{"kept", where(f.done, func(state string) bool { return !isCalledOff(state) }), invariant.Major},
 		{"open", without(f.live(), f.done), invariant.Unwanted},
 		{"ended", f.ended, invariant.Unwanted},
-		{"any", f.known, invariant.Minor},
+		{"any", nil, invariant.Remote},
 	}
 	for _, state := range f.known[:min(len(f.known), maxKinds)] {
 		tried = append(tried, group{plain(state), []string{state}, invariant.Remote})
 	}
 	for _, g := range tried {
-		if len(g.states) > 0 && !slices.ContainsFunc(groups, func(o group) bool { return slices.Equal(o.states, g.states) }) {
+		isEmpty := len(g.states) == 0 && g.rank != invariant.Remote
+		if !isEmpty && !slices.ContainsFunc(groups, func(o group) bool { return slices.Equal(o.states, g.states) }) {
 			groups = append(groups, g)
 		}
 	}
@@ -148,7 +155,7 @@ func (n *Node) kind() (best *axis, ordered bool) {
 // goTogether reports whether each parent that has a row with one value of a column also has a row with a certain other value.
 func (n *Node) goTogether(column string) bool {
 	parents := map[[2]string]int{}
-	for _, rows := range groupedBy(n.seen.latest, n.columns) {
+	for _, rows := range n.siblings() {
 		values := distinct(rows, column)
 		for _, a := range values {
 			for _, b := range values {
@@ -194,7 +201,7 @@ func (n *Node) versionColumn() string {
 	if n.HasInstances() || n.Table.Column(column) == nil || n.Parent.Table.Column(column) == nil {
 		return ""
 	}
-	children := groupedBy(n.seen.latest, n.columns)
+	children := n.siblings()
 	revised, copied := 0, 0
 	for _, parent := range n.Parent.seen.latest {
 		byVersion := groupedBy(children[valuesOf(parent, n.targets)], []string{column})

@@ -15,8 +15,8 @@ const maxHops, maxNodes = 3, 24
 var (
 	// A key with one of pointerWords names a row that is of interest, and not one to which its own row belongs.
 	pointerWords = vocabularyOf("last latest first current active default previous next original")
-	// In a young database, each customer has one order, so the rows cannot show that such a table outlives a workflow.
-	lastingWords = vocabularyOf("user customer account")
+	// In a young database, each customer has one order, so the rows cannot show that such a table has a life of its own.
+	lastingWords = vocabularyOf("user customer account cart")
 	remarkWords  = vocabularyOf("note comment attachment tag")
 	moneyWords   = vocabularyOf("payment refund charge capture transaction payout repayment deposit")
 	// bookkeepingWords name the columns that any table may have.
@@ -184,7 +184,7 @@ func (p *Plan) consider(n *Node) {
 }
 
 // The reasons for leaving out a table that several stages give.
-const bare, noRows = "it has no state and no amount", "no row of it was seen"
+const bare, noRows = "it has no state and no amount", "no row was seen that belongs to the workflow"
 
 // obstacle says why a table cannot be in the mapping.
 func (p *Plan) obstacle(t *schema.Table) string {
@@ -203,8 +203,11 @@ func (p *Plan) obstacle(t *schema.Table) string {
 func (p *Plan) objection(n *Node) string {
 	parent := n.Parent.Table
 	hasAmount := slices.ContainsFunc(n.Table.Columns, isAmount)
-	// A log with amounts is a ledger, unless it has copies of its parent's rows.
-	isLedger := hasAmount && (len(n.numbers) == 1 || len(without(n.numbers, n.Parent.numbers)) > 0)
+	// A log in which most entries have an amount is a ledger, unless they are copies of its parent's rows.
+	isFilled := func(c schema.Column) bool {
+		return isAmount(c) && 2*len(where(n.rows, n.markOf(c.Name).isSet)) >= len(n.rows)
+	}
+	isLedger := slices.ContainsFunc(n.Table.Columns, isFilled) && (len(n.numbers) == 1 || len(without(n.numbers, n.Parent.numbers)) > 0)
 	isSeldomUsed := len(n.Parent.rows) == 0 && len(p.Nodes[0].rows) >= many && n.Parent.partial == ""
 	switch {
 	case slices.ContainsFunc(besides(strings.Join(n.columns, " "), words(parent.Name)), pointerWords.has):

@@ -38,7 +38,7 @@ func (f *finder) findBounds() {
 		}
 	}
 	for i := len(pairs) - 1; i >= 0; i-- {
-		if followsFrom(pairs[i], pairs) {
+		if isChained(pairs[i], pairs) {
 			pairs = slices.Delete(pairs, i, i+1)
 		}
 	}
@@ -49,8 +49,8 @@ func (f *finder) findBounds() {
 	f.found = slices.Concat(f.found, pairs, triples)
 }
 
-// followsFrom reports whether two other bounds lead from the left side of a bound to its right side.
-func followsFrom(v *Invariant, all []*Invariant) bool {
+// isChained reports whether two other bounds lead from the left side of a bound to its right side.
+func isChained(v *Invariant, all []*Invariant) bool {
 	firm := where(all, func(o *Invariant) bool { return o != v && o.Broken == 0 && o.except == nil })
 	return slices.ContainsFunc(firm, func(first *Invariant) bool {
 		rest := between(first.right[0], atMost, v.right[0])
@@ -83,7 +83,7 @@ func (f *finder) triples(pool []*Quantity) (found []*Invariant) {
 	return found
 }
 
-func moves(q *Quantity) bool { return q.Moves }
+func moves(q *Quantity) bool { return q.Moves && q.Kind == Amount }
 
 // isExpected reports whether the names suggest a bound: money that moves stays within the total, and refunds within payments.
 func (f *finder) isExpected(c claim) bool {
@@ -92,16 +92,17 @@ func (f *finder) isExpected(c claim) bool {
 	}
 	a, b := c.left[0], c.right[0]
 	returns := f.suggests(a, func(q *Quantity) bool { return q.Returns })
-	if b.isOwn() && b.Main {
-		return returns || f.suggests(a, moves)
+	isPaid := func(q *Quantity) bool { return moves(q) && !q.Returns }
+	if returns && slices.ContainsFunc(f.quantities, isPaid) { // the total may lack a part, such as postage
+		return f.suggests(b, isPaid)
 	}
-	return returns && f.suggests(b, func(q *Quantity) bool { return q.Moves && !q.Returns })
+	return b.isOwn() && b.Main && (returns || f.suggests(a, moves))
 }
 
 // isInEquation reports whether an equation relates all terms of a claim already.
 func (f *finder) isInEquation(c claim) bool {
 	for _, equation := range f.derived {
-		if c.every(func(q *Quantity) bool { return slices.Contains(equation.terms(), q) }) {
+		if c.every(func(q *Quantity) bool { return q.isAmong(equation.terms()) }) {
 			return true
 		}
 	}
@@ -146,7 +147,7 @@ func (f *finder) isMeant(c claim, e evidence, reached bool) bool {
 	if e.live.n < few && !c.every((*Quantity).isOwn) {
 		// A column that always equals a sum at rest may follow it in a later transaction.
 		follows := f.weigh(claim{equal, c.left, c.right}, f.all).isRarelyBroken()
-		if follows || !c.left[0].Moves || !limit.isOwn() {
+		if follows || !moves(c.left[0]) || !limit.isOwn() {
 			return false
 		}
 	}
@@ -154,7 +155,8 @@ func (f *finder) isMeant(c claim, e evidence, reached bool) bool {
 		return true
 	}
 	isWhole := limit.isOwn() && (limit.Main || limit.Limit)
-	return (reached || isWhole && len(c.terms()) == 2) && f.brokenByChance(c) >= few
+	isPart := len(c.terms()) == 2 && !c.left[0].Returns && (c.left[0].isOwn() || c.left[0].Main)
+	return (reached || isWhole && isPart) && f.brokenByChance(c) >= few
 }
 
 // brokenByChance returns how many instances would break a bound if each had the limit of another.
@@ -180,7 +182,10 @@ func (f *finder) findSingles() {
 			_, derived := f.derived[o]
 			return o.Path == q.Path && o.Part == q.Part && (f.bounded[o] || derived)
 		}
-		if q.Kind != Count || q.Rank != Major || slices.ContainsFunc(f.quantities, isBounded) {
+		if q.Kind != Count || q.Rank != Major {
+			continue
+		}
+		if q.Line || slices.ContainsFunc(f.quantities, isBounded) {
 			continue
 		}
 		c := about(q, single)

@@ -13,6 +13,8 @@ type condition struct {
 	state  string
 	guard  *Quantity
 	places []int
+	// said has the claims that it requires so far.
+	said []claim
 }
 
 // A trait is a claim about one quantity, with the shares of all instances that ever break it, and that do so at their last moment.
@@ -32,21 +34,21 @@ func (f *finder) statesOf(places []int) (states []string) {
 }
 
 // conditions returns the states, and then the flags and the children that the state does not tell.
-func (f *finder) conditions() (all []condition) {
+func (f *finder) conditions() (all []*condition) {
 	if states := f.statesOf(f.all); len(states) > 1 {
 		for _, state := range states {
-			all = append(all, condition{state: state, places: where(f.all, func(place int) bool { return f.moments[place].State == state })})
+			all = append(all, &condition{state: state, places: where(f.all, func(place int) bool { return f.moments[place].State == state })})
 		}
 	}
 	for _, q := range f.quantities {
-		if q.Kind == Amount || q.Rank != Major {
+		if q.Kind != Flag && !(q.Kind == Count && q.Main) {
 			continue
 		}
 		places := where(f.all, func(place int) bool { return isNonzero(q.Values[place]) })
 		states := f.statesOf(places)
 		inStates := where(f.all, func(place int) bool { return slices.Contains(states, f.moments[place].State) })
 		if len(inStates) > len(places) {
-			all = append(all, condition{guard: q, places: places})
+			all = append(all, &condition{guard: q, places: places})
 		}
 	}
 	return all
@@ -88,7 +90,7 @@ func (f *finder) findConditional() {
 	}
 	for _, t := range f.traits() {
 		for _, c := range conditions {
-			if !c.mayDecide(t.claim) {
+			if !c.mayDecide(t) || slices.ContainsFunc(c.said, t.repeats) {
 				continue
 			}
 			if e := f.weigh(t.claim, c.places); e.isHardlyBroken() && t.isShownBy(e.watched.n) {
@@ -99,7 +101,7 @@ func (f *finder) findConditional() {
 }
 
 // mayDecide leaves out tautologies, and the pairs that would mostly be habits.
-func (c condition) mayDecide(t claim) bool {
+func (c *condition) mayDecide(t trait) bool {
 	q := t.left[0]
 	switch {
 	case c.guard == nil:
@@ -107,7 +109,24 @@ func (c condition) mayDecide(t claim) bool {
 	case c.guard.Kind == Flag:
 		return q.Family != c.guard.Family
 	}
-	return t.relation == nonzero && (q.Kind == Flag || q.Kind == Count && !q.isKin(c.guard))
+	needed := q.Kind == Flag || q.Moves && !q.isKin(c.guard)
+	return t.relation == nonzero && t.finally > 0 && needed
+}
+
+// repeats reports whether a fault that breaks a trait would break another claim too. One fault should not raise a dozen alarms.
+func (t trait) repeats(said claim) bool {
+	q := t.left[0]
+	other := said.left[0]
+	switch {
+	case t.relation == zero && said.relation == zero:
+		isBelow := other.Kind == Count && q.isKin(other) && len(q.Path) > len(other.Path)
+		return isBelow && other.Rank == Major || q.isWithin(other)
+	case t.relation == zero && said.relation == nonzero: // a column has one value
+		return q.Kind == Flag && q.Family == other.Family
+	case t.relation == nonzero && len(said.terms()) == 2:
+		return slices.ContainsFunc(said.terms(), func(o *Quantity) bool { return o == q || !q.isOwn() && o.Path == q.Path && o.Part == q.Part })
+	}
+	return false
 }
 
 // isShownBy reports whether so many instances would hardly all have a trait by chance.
@@ -120,7 +139,7 @@ func (t trait) isShownBy(n int) bool {
 }
 
 // compareUnder finds the equations under a condition, and the payments that then cover the total.
-func (f *finder) compareUnder(under condition) {
+func (f *finder) compareUnder(under *condition) {
 	var equated []*Quantity
 	accept := func(q *Quantity, c claim) bool {
 		e := f.weigh(c, under.places)
@@ -143,7 +162,8 @@ func (f *finder) compareUnder(under condition) {
 }
 
 // require adds a claim for a condition, unless the states require it already.
-func (f *finder) require(c claim, under condition, e evidence) {
+func (f *finder) require(c claim, under *condition, e evidence) {
+	under.said = append(under.said, c)
 	v := &Invariant{claim: c, guard: under.guard, idle: f.idleFor(c)}
 	for _, known := range f.found {
 		if !known.is(c) || known.guard != nil {

@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -41,7 +42,7 @@ func (e evidence) showsEquation(c claim) bool {
 		return false
 	case terms > 2:
 		return len(e.values) >= 3*terms
-	case c.every(func(q *Quantity) bool { return q.Main }): // a shop may have one price
+	case c.every(func(q *Quantity) bool { return q.Main && q.Kind == Amount }): // a shop may have one price
 		return true
 	}
 	return len(e.values) >= 3
@@ -127,15 +128,12 @@ func (f *finder) solve(places []int, lowest Rank, accept func(*Quantity, claim) 
 	places = where(places, func(place int) bool { return !math.IsNaN(sumAt(pool, place)) })
 	b := basis{short: []combination{{}}, byPrint: map[uint64][]combination{}}
 	byPrint := map[uint64][]*Quantity{}
-	var known []claim
+	known := slices.Collect(maps.Values(f.derived))
 	for _, q := range pool {
 		print := printOf(q, places)
 		isTwin := slices.ContainsFunc(byPrint[print], q.overlaps)
 		byPrint[print] = append(byPrint[print], q)
-		c, isDerived := f.derived[q]
-		if isDerived {
-			known = append(known, c)
-		}
+		_, isDerived := f.derived[q]
 		if print == 0 || isTwin || isDerived {
 			continue
 		}
@@ -152,7 +150,9 @@ func (f *finder) solve(places []int, lowest Rank, accept func(*Quantity, claim) 
 	}
 }
 
-// restates reports whether an equation only splits the sums of another one.
+// restates reports whether an equation only splits the sums of another one, or leaves out a term that was 0.
 func (c claim) restates(other claim) bool {
-	return c.every(func(q *Quantity) bool { return slices.ContainsFunc(other.terms(), q.overlaps) })
+	isSplit := func(q *Quantity) bool { return q.Part != "" }
+	splits := slices.ContainsFunc(c.terms(), isSplit) || len(c.terms()) > 2
+	return splits && c.every(func(q *Quantity) bool { return slices.ContainsFunc(other.terms(), q.overlaps) })
 }

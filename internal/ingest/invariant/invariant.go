@@ -65,11 +65,13 @@ type Quantity struct {
 	// Family is the same for the quantities of one column. They may count the same rows, unless each has another Part.
 	Family, Part string
 
-	// Main is set for the chief amount of its table, Moves for a sum such as that of payments, and Returns for money that goes back.
+	// Main is set for the chief amount or count of its table, Moves for those of payments, and Returns for money that goes back.
 	Main, Moves, Returns bool
 	// Limit is set if its name says that it is a maximum, Signed if it may be negative although each row passes its own checks, and
 	// Inexact if it is subject to rounding.
 	Limit, Signed, Inexact bool
+	// Line is set for rows that come and go as the items of a cart do.
+	Line bool
 }
 
 func (q *Quantity) isOwn() bool { return q.Path == "" }
@@ -77,6 +79,24 @@ func (q *Quantity) isOwn() bool { return q.Path == "" }
 func (q *Quantity) overlaps(other *Quantity) bool {
 	disjoint := q.Part != "" && other.Part != "" && q.Part != other.Part
 	return q.Family == other.Family && !disjoint
+}
+
+// isAmong also finds a column in its product.
+func (q *Quantity) isAmong(others []*Quantity) bool {
+	return slices.Contains(others, q) || q.isOwn() && slices.ContainsFunc(others, q.overlaps)
+}
+
+// isWithin reports whether a quantity never counted more than another one of the same rows.
+func (q *Quantity) isWithin(other *Quantity) bool {
+	if q == other || q.isOwn() || !q.overlaps(other) {
+		return q == other
+	}
+	for i, value := range q.Values {
+		if value < 0 || value > other.Values[i]+epsilon {
+			return false
+		}
+	}
+	return true
 }
 
 // isKin reports whether the rows of one quantity lead to those of the other.
@@ -87,7 +107,7 @@ func (q *Quantity) isKin(other *Quantity) bool {
 // An Invariant is a claim with the moments at which it applies.
 type Invariant struct {
 	claim
-	// It applies in states, outside except, or while guard is not 0. At most one of them is set.
+	// It applies in states, outside except, and while guard is not 0. Each of them may be nil.
 	states, except []string
 	guard          *Quantity
 	// idle has columns that were always 0. Nobody knows their part in an equation, so it applies only while they are.
@@ -149,7 +169,67 @@ func Find(moments []Moment, quantities []*Quantity) []*Invariant {
 	f.findConditional()
 	f.findSingles()
 	f.findSigns()
-	return f.found
+	found := where(f.found, func(v *Invariant) bool { return !slices.ContainsFunc(f.found, v.followsFrom) })
+	found = f.sparingLines(found)
+	slices.SortStableFunc(found, func(a, b *Invariant) int { return b.weight() - a.weight() })
+	return found
+}
+
+// sparingLines lets an instance that was called off lose its lines. A job may clear them away long after any watch.
+func (f *finder) sparingLines(found []*Invariant) (kept []*Invariant) {
+	calledOff := f.statesOf(where(f.all, func(place int) bool { return f.moments[place].CalledOff }))
+	for _, v := range found {
+		needed := v.right
+		if v.relation == equal || v.relation == nonzero {
+			needed = v.terms()
+		}
+		switch {
+		case !slices.ContainsFunc(needed, func(q *Quantity) bool { return q.Line }):
+		case v.states == nil:
+			v.except = calledOff
+		default:
+			v.states = where(v.states, func(state string) bool { return !slices.Contains(calledOff, state) })
+			if v.states == nil {
+				continue
+			}
+		}
+		kept = append(kept, v)
+	}
+	return kept
+}
+
+// followsFrom reports whether another invariant says the same of more rows, in all states of this one.
+func (v *Invariant) followsFrom(o *Invariant) bool {
+	sameShape := o.relation == v.relation && len(o.left) == len(v.left) && len(o.right) == len(v.right)
+	isFirm := o.Broken == 0 && o.except == nil
+	lacking := slices.ContainsFunc(v.states, func(state string) bool { return !slices.Contains(o.states, state) })
+	covers := o.guard == v.guard && (o.states == nil || v.states != nil && !lacking)
+	if o == v || !sameShape {
+		return false
+	}
+	if !isFirm || !covers {
+		return false
+	}
+	switch v.relation {
+	case atMost, zero, single:
+		return slices.EqualFunc(v.left, o.left, (*Quantity).isWithin) && slices.EqualFunc(o.right, v.right, (*Quantity).isWithin)
+	case nonzero:
+		return o.left[0].isWithin(v.left[0])
+	}
+	return false
+}
+
+// weight puts the comparisons first, and among them those of chief amounts and of money that moves.
+func (v *Invariant) weight() (weight int) {
+	if len(v.right) == 0 {
+		return 0
+	}
+	for _, counts := range []bool{true, v.every(func(q *Quantity) bool { return q.Main }), slices.ContainsFunc(v.terms(), moves)} {
+		if counts {
+			weight++
+		}
+	}
+	return weight
 }
 
 // where returns the elements of a list that pass a test.

@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,22 +12,23 @@ import (
 // Rule returns the invariant as a rule without actions. Its description has no full stop, and its name may not be unique.
 func (v *Invariant) Rule() spec.Rule {
 	r := spec.Rule{Name: v.name(), Require: v.expression()}
-	var when []string
-	opening := "Always"
-	switch {
-	case v.states != nil:
+	var when, openings []string
+	if v.states != nil {
 		when = append(when, Among("state", v.states))
-		opening = "In " + strings.Join(v.states, " or ")
-	case v.except != nil:
+		openings = append(openings, "in "+strings.Join(v.states, " or "))
+	}
+	if v.except != nil {
 		when = append(when, "!("+Among("state", v.except)+")")
-		opening = "Except in " + strings.Join(v.except, " or ")
-	case v.guard != nil:
+		openings = append(openings, "except in "+strings.Join(v.except, " or "))
+	}
+	if v.guard != nil {
 		guard := about(v.guard, nonzero)
 		when = append(when, guard.expression())
-		opening = "If " + guard.clause()
+		openings = append(openings, "if "+guard.clause())
 		r.Name += "-if-" + v.guard.Name
 	}
-	r.Description = opening + ", " + v.clause()
+	opening := cmp.Or(strings.Join(openings, ", "), "in every state")
+	r.Description = strings.ToUpper(opening[:1]) + opening[1:] + ", " + v.clause()
 	word := " while "
 	for _, q := range v.idle {
 		when = append(when, about(q, zero).expression())

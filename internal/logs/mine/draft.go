@@ -43,6 +43,8 @@ type Draft struct {
 	Rules, Timeouts, Others []Rule
 	// Instances counts those that the rules were checked against.
 	Instances int
+	// Unfit counts the rules that are not even comments, since a specification cannot have them.
+	Unfit int
 	// Notes say what could not be used or checked.
 	Notes []string
 }
@@ -210,6 +212,7 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 	d.Instances = seen.Count
 	for _, c := range k.unfit {
 		if c.Hinted || c.grade() == holds {
+			d.Unfit++
 			d.notef("the rule %s is left out, since the specification cannot have it", c.Name)
 		}
 	}

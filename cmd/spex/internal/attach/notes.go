@@ -21,6 +21,7 @@ func (r *result) warnings() (notes sentences) {
 		if h := s.Guard.History; s.Changes == 0 && (h == nil || len(h.Lives) == 0) {
 			idle = append(idle, s.Guard.Table.Name)
 		}
+		off += s.Unfit
 		for _, other := range s.Others {
 			if other.Hinted {
 				off++
