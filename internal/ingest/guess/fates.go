@@ -101,3 +101,14 @@ func reach(moves map[move]int, from string) []string {
 	}
 	return reached
 }
+
+// unfinished returns the states in which a row has taken place and still goes on, as a parcel does that is shipped.
+func (n *Node) unfinished() (states []string) {
+	for m, count := range n.state.moves(n.seen) {
+		goesOn := slices.Contains(n.fates.done, m.to) && !undoneWords.in(m.to)
+		if slices.Contains(n.fates.done, m.from) && goesOn && count >= few {
+			states = append(states, m.from)
+		}
+	}
+	return sortedSet(states)
+}

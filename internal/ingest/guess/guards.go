@@ -137,6 +137,10 @@ const rarely = 200
 func hintFor(v *invariant.Invariant) mine.Hint {
 	h := mine.Hint{Rule: v.Rule(), Needs: 1, OneIn: rarely}
 	h.Actions = []string{commitAction}
+	if v.Entry != "" { // only the judge knows whether the state is the last thing that its transaction writes
+		h.Actions = []string{v.Entry}
+		h.Tentative = true
+	}
 	if v.Refuted {
 		h.Needs = math.MaxInt
 	} else if v.Broken > 0 {

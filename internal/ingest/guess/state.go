@@ -3,6 +3,7 @@ package guess
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,6 +103,11 @@ func (s state) values(rows []schema.Row) []string {
 	return slices.Sorted(maps.Keys(values))
 }
 
+var stateName = regexp.MustCompile(`^[\pL\pN_ .:-]{1,40}$`)
+
+// isNoName finds values such as sentences and documents.
+func isNoName(value string) bool { return !stateName.MatchString(value) }
+
 // progresses reports whether a column has changed as a status does: among few values, from few beginnings, and on few of the
 // possible ways. An assignee or a priority goes anywhere, and a counter only goes up by one.
 func (a *axis) progresses(rows seen) bool {
@@ -109,6 +115,9 @@ func (a *axis) progresses(rows seen) bool {
 	values := len(alone.values(rows.versions))
 	if a.score > 0 {
 		return values <= maxStates && alone.changes(rows) > 0
+	}
+	if slices.ContainsFunc(alone.values(rows.versions), isNoName) {
+		return false
 	}
 	changes := where(rows.changesOf(a.column), func(u schema.Change) bool { return u.Before[a.column] != "" && u.After[a.column] != "" })
 	jumps := func(u schema.Change) bool { return numberIn(u.After, a.column) != numberIn(u.Before, a.column)+1 }

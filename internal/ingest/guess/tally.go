@@ -66,6 +66,7 @@ func (n *Node) groups() (groups []group) {
 		{"live", f.live(), invariant.Major},
 		{"kept", where(f.done, func(state string) bool { return !isCalledOff(state) }), invariant.Major},
 		{"open", without(f.live(), f.done), invariant.Unwanted},
+		{"unfinished", n.unfinished(), invariant.Unwanted},
 		{"ended", f.ended, invariant.Unwanted},
 		{"any", nil, invariant.Remote},
 	}
@@ -133,7 +134,7 @@ func (n *Node) kind() (best *axis, ordered bool) {
 	for _, a := range n.axes {
 		values := distinct(n.seen.latest, a.column)
 		isTaken := a.isMark || n.state.has(a.column) || slices.Contains(n.numbers, a.column)
-		sorts := len(values) > 1 && len(values) <= maxKinds
+		sorts := len(values) > 1 && len(values) <= maxKinds && !slices.ContainsFunc(values, isNoName)
 		if isTaken || !sorts || len(n.seen.changesOf(a.column)) > 0 {
 			continue
 		}

@@ -96,7 +96,7 @@ func (f *finder) isExpected(c claim) bool {
 	if returns && slices.ContainsFunc(f.quantities, isPaid) { // the total may lack a part, such as postage
 		return f.suggests(b, isPaid)
 	}
-	return b.isOwn() && b.Main && (returns || f.suggests(a, moves))
+	return isTotal(b) && (returns || f.suggests(a, moves))
 }
 
 // isInEquation reports whether an equation relates all terms of a claim already.

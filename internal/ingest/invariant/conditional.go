@@ -86,6 +86,7 @@ func (f *finder) findConditional() {
 	for _, c := range conditions {
 		if c.guard == nil || c.guard.Kind == Flag {
 			f.compareUnder(c)
+			f.compareAtEntry(c)
 		}
 	}
 	for _, t := range f.traits() {
@@ -152,7 +153,7 @@ func (f *finder) compareUnder(under *condition) {
 	}
 	f.solve(where(under.places, func(place int) bool { return f.moments[place].Watched }), Minor, accept)
 	pool := f.numbers()
-	for _, total := range where(pool, func(q *Quantity) bool { return q.isOwn() && q.Main }) {
+	for _, total := range where(pool, isTotal) {
 		for _, paid := range pool {
 			if paid != total && f.suggests(paid, moves) && !slices.ContainsFunc(equated, paid.overlaps) {
 				accept(paid, between(total, atMost, paid))
@@ -161,12 +162,37 @@ func (f *finder) compareUnder(under *condition) {
 	}
 }
 
+// compareAtEntry finds what was paid when a state was entered, if later changes within the state undo that equation.
+func (f *finder) compareAtEntry(under *condition) {
+	isSettlement := func(c claim) bool {
+		return c.relation == equal && slices.ContainsFunc(c.terms(), moves) && slices.ContainsFunc(c.terms(), isTotal)
+	}
+	if under.guard != nil || slices.ContainsFunc(under.said, isSettlement) {
+		return
+	}
+	entries := where(under.places, func(place int) bool {
+		return place > 0 && f.moments[place-1].Instance == f.moments[place].Instance && f.moments[place-1].State != under.state
+	})
+	f.solve(entries, Major, func(_ *Quantity, c claim) bool {
+		e := f.weigh(c, entries)
+		if e.broken.n > 0 || !e.showsEquation(c) {
+			return false
+		}
+		if isSettlement(c) && e.live.n >= many {
+			f.found = append(f.found, &Invariant{claim: c, Entry: under.state, idle: f.idleFor(c)})
+		}
+		return true
+	})
+}
+
+func isTotal(q *Quantity) bool { return q.isOwn() && q.Main }
+
 // require adds a claim for a condition, unless the states require it already.
 func (f *finder) require(c claim, under *condition, e evidence) {
 	under.said = append(under.said, c)
 	v := &Invariant{claim: c, guard: under.guard, idle: f.idleFor(c)}
 	for _, known := range f.found {
-		if !known.is(c) || known.guard != nil {
+		if !known.is(c) || known.guard != nil || known.Entry != "" {
 			continue
 		}
 		lacking := where(f.statesOf(under.places), func(state string) bool { return !slices.Contains(known.states, state) })

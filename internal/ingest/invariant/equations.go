@@ -50,7 +50,7 @@ func (e evidence) showsEquation(c claim) bool {
 
 // idleFor returns the columns, such as a discount that nobody got, that may belong in the equation of a total.
 func (f *finder) idleFor(c claim) []*Quantity {
-	hasTotal := slices.ContainsFunc(c.terms(), func(q *Quantity) bool { return q.isOwn() && q.Main })
+	hasTotal := slices.ContainsFunc(c.terms(), isTotal)
 	if c.relation != equal || !hasTotal {
 		return nil
 	}

@@ -110,6 +110,8 @@ type Invariant struct {
 	// It applies in states, outside except, and while guard is not 0. Each of them may be nil.
 	states, except []string
 	guard          *Quantity
+	// Entry, unless it is empty, is a state. The claim then applies only to the step into that state.
+	Entry string
 	// idle has columns that were always 0. Nobody knows their part in an equation, so it applies only while they are.
 	idle []*Quantity
 	// Broken counts the instances that break it. Refuted is set if they are too many, although the names suggest it.

@@ -13,6 +13,10 @@ import (
 func (v *Invariant) Rule() spec.Rule {
 	r := spec.Rule{Name: v.name(), Require: v.expression()}
 	var when, openings []string
+	if v.Entry != "" {
+		r.Name += "-at-" + v.Entry
+		openings = append(openings, "on the way into "+v.Entry)
+	}
 	if v.states != nil {
 		when = append(when, Among("state", v.states))
 		openings = append(openings, "in "+strings.Join(v.states, " or "))

@@ -27,8 +27,10 @@ type Hint struct {
 	spec.Rule
 	// Numbers, Texts and Bools have the fields that it reads. They get that type, whatever their values look like.
 	Numbers, Texts, Bools []string
-	// It is proposed if it held in Needs instances, and at most one in OneIn broke it. Any hint that is broken is at least a comment.
+	// It is proposed if it held in Needs instances, and at most one in OneIn broke it.
 	Needs, OneIn int
+	// A hint that is broken more often is a comment, unless it is Tentative.
+	Tentative bool
 }
 
 // maxDoubted bounds the mined rules that stand as comments, with Advice.Doubts.
@@ -83,7 +85,7 @@ func (h *Hint) grade(support, broken int) grade {
 	switch {
 	case support >= h.Needs && broken*h.OneIn <= support+broken:
 		return holds
-	case broken > 0:
+	case broken > 0 && !h.Tentative:
 		return nearly
 	}
 	return refuted
