@@ -75,7 +75,7 @@ func TestAnExpectedBoundWithManyExceptionsIsRefuted(t *testing.T) {
 	for faults, want := range map[int][]string{
 		0: {"paid <= total"}, 1: {"paid <= total, broken 1, refuted false"}, 5: {"paid <= total, broken 5, refuted true"}, 40: nil,
 	} {
-		quantities := append(columns("total"), &Quantity{Plus: "paid", Family: "paid", Path: "payment/", Moves: true})
+		quantities := append(columns("total"), &Quantity{Plus: "paid", Family: "paid", Path: "payment/", Scope: "payment", Moves: true})
 		got := find(100, quantities, func(i int) (string, []float64) {
 			if i < faults {
 				return "", []float64{100, 101}
