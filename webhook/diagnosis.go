@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/verdict/settle"
@@ -23,11 +24,11 @@ type deviationName struct{ namespace, id string }
 
 // diagnose returns the diagnosis for a message. If that cannot be had in time, it returns none, and the message goes without.
 // The catalog does not keep the lines, since they quote the values of instances.
-func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines []string) {
+func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines string) {
 	from, canAsk := c.(diagnoser)
 	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked
 	if !canAsk || !aboutDeviation {
-		return nil
+		return ""
 	}
 	defer panics.Recover(func(p *panics.Panic) {
 		s.log.Error("a diagnosis caused a panic; the notification goes without it", "error", p)
@@ -38,7 +39,7 @@ func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (li
 	if err != nil {
 		s.log.Debug("could not diagnose a deviation; the notification goes without that", "deviation", m.Deviation, "error", err)
 	}
-	return resp.GetLines()
+	return strings.Join(resp.GetLines(), "\n")
 }
 
 // releaseStates has the states of deviations that are fixed in a release. They hold for the reports that had arrived when it was made.

@@ -154,7 +154,7 @@ func TestFixedInARelease(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		want := []string{"100 % have release = y, against 17 % of all.", "First seen in release y of shop."}
-		if got := hook.received(); len(got) != 1 || !slices.Equal(got[0].Data.Diagnosis, want) {
+		if got := hook.received(); len(got) != 1 || got[0].Data.Diagnosis != strings.Join(want, "\n") {
 			t.Fatalf("the first message: %+v", got)
 		}
 		s.mark(&spexv1.MarkDeviationsRequest{Assign: true, Owner: "payments"})

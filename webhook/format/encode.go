@@ -138,8 +138,8 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 			a.Labels[name] = value
 		}
 	}
-	for _, line := range m.Diagnosis {
-		a.Annotations["description"] += "\n" + line
+	if m.Diagnosis != "" {
+		a.Annotations["description"] += "\n" + m.Diagnosis
 	}
 	if m.Conformance != "" {
 		a.Annotations["conformance"] = m.Conformance // as a label it would begin another alert when it changes

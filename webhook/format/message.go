@@ -52,8 +52,8 @@ type Message struct {
 	Conformance string `json:"conformance,omitempty"`
 	// Explanation says why a step deviates, why it is lost, or what a rule found for Instance, with the values.
 	Explanation string `json:"explanation,omitempty"`
-	// Diagnosis says what the affected instances have in common when the message is sent, as `spex deviations ID` does.
-	Diagnosis []string `json:"diagnosis,omitempty"`
+	// Diagnosis says what the affected instances have in common when the message is sent, as `spex deviations ID` does. It has a line for each statement.
+	Diagnosis string `json:"diagnosis,omitempty"`
 	// Count is how often it happened since Since, and NewCount how often since the last message.
 	Count    uint64 `json:"count"`
 	NewCount uint64 `json:"new_count"`

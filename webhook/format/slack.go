@@ -16,8 +16,8 @@ func slackText(m *Message) string {
 		head, body = title(m, inert), text(m, inert)
 	}
 	lines := []string{"*" + escape(strings.ReplaceAll(head, "*", "∗")) + "*", escape(body)}
-	for _, line := range m.Diagnosis {
-		lines = append(lines, escape(inert(line)))
+	for line := range strings.Lines(m.Diagnosis) {
+		lines = append(lines, escape(inert(strings.TrimSuffix(line, "\n"))))
 	}
 	last := ""
 	if link := m.Link; link != "" {
