@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
@@ -94,7 +95,7 @@ func (m *mappingText) instance(g *Guard) {
 	var when, from, parent, opening, atCommit string
 	if h := n.journal; h != nil {
 		entry := field(after, m.key(n, h.node, h.targets, h.columns, " last by "+h.order[0]))
-		when = `e.op != "u"`
+		when = mapping.AllButUpdates
 		state = fmt.Sprintf("%s || %s == null ? %q : %s", isInsert, entry, unmarked, n.state.expression(entry))
 	} else if n.hasOldRows {
 		from = scalar(n.state.expression(before))

@@ -246,7 +246,11 @@ func (p *past) finish(ctx context.Context, first *request, rest string) error {
 // fill gives a request the part of its instance's past that begins with an entry, and returns the entry at which the next begins.
 func (p *past) fill(step *request, from string) (rest string) {
 	if e := p.empty[step.Spec]; e != nil {
-		step.Past = &typesv1.Past{Actions: e.Actions, OpeningActions: e.OpeningActions, Continues: from != "", FinalAction: p.mapping.AtCommit[step.Spec]}
+		step.Past = &typesv1.Past{Actions: e.Actions, OpeningActions: e.OpeningActions, Continues: from != ""}
+		// After a gap, an instance has an old state and old opening values until its own row is read.
+		if p.caughtUp || !p.Gap {
+			step.Past.FinalAction = p.mapping.AtCommit[step.Spec]
+		}
 	}
 	size := 0
 	for key, value := range p.copies.Now().Scan(p.prefix(step.Id), from) {

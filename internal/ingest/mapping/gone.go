@@ -17,6 +17,9 @@ import (
 // readsChange finds the conditions that may hold for the change of a row, and not for the row itself.
 var readsChange = regexp.MustCompile(`\b(op|before|txId|ts_ms)\b`)
 
+// AllButUpdates is a condition on the change that every existing row meets.
+const AllButUpdates = `e.op != "u"`
+
 // Swept reports whether instances of a specification may be among the gone entities, and returns a condition on them.
 func (m *Mapping) Swept(spec string, gone source.Gone) (swept bool, where string) {
 	d := m.onGone(spec, gone)
@@ -42,7 +45,7 @@ func (m *Mapping) resyncsAll(spec string) bool {
 	all := true
 	for _, s := range m.owners(spec) {
 		switch {
-		case s.state != nil && s.when == nil:
+		case s.state != nil && (s.when == nil || s.when.String() == AllButUpdates):
 			return true
 		case s.state == nil || readsChange.MatchString(s.when.String()):
 			all = false
