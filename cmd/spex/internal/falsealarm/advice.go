@@ -74,7 +74,7 @@ func GlobalFlags(cmd *cobra.Command) string {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
-			fmt.Fprintf(&b, " --%s=%s", f.Name, view.ShellWord(value))
+			b.WriteString(" --" + f.Name + "=" + view.ShellWord(value))
 		}
 	})
 	return b.String()
