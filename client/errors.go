@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -172,12 +173,15 @@ func (e *DeviationError) Error() string {
 	if e.Is(ErrTransitionTimeout) {
 		what = "transition timeout"
 	} else if e.Is(ErrRuleOverdue) {
-		return "spex: " + r.GetExplanation()
+		return "spex: " + steptext.Prose(r.GetExplanation())
 	}
-	s := fmt.Sprintf("spex: %s: instance %q, seq %d: %s --[%s]-> %s",
-		what, r.GetId(), r.GetSeq(), r.GetFromState(), r.GetAction(), r.GetState())
+	step := r.GetFromState() + " " + steptext.Arrow(r.GetAction()) + " " + r.GetState()
+	if r.GetAction() == Begin {
+		step = steptext.Transition("", Begin, r.GetState())
+	}
+	s := fmt.Sprintf("spex: %s: instance %q, seq %d: %s", what, r.GetId(), r.GetSeq(), step)
 	if why := r.GetExplanation(); why != "" {
-		s += ": " + why
+		s += ": " + steptext.Prose(why)
 	}
 	return s
 }

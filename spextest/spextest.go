@@ -195,6 +195,7 @@ func Run(m interface{ Run() int }, opts ...Option) int {
 	for _, o := range opts {
 		o(c)
 	}
+	c.output = proseWriter{c.output}
 	code, err := c.run(m)
 	if err != nil {
 		fmt.Fprintf(c.output, "spextest: %v\n", err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/lts/draw"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -146,10 +147,7 @@ func connect(resp *spexv1.GetGraphResponse, all, shown []*move) []*spexv1.GraphS
 }
 
 func label(action string) string {
-	if action == "__internal__" {
-		return "internal step"
-	}
-	return draw.Lines(action, nameWidth, 1)[0]
+	return draw.Lines(steptext.Label(action), nameWidth, 1)[0]
 }
 
 // place computes the places of the states, lines and labels.

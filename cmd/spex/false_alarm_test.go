@@ -226,8 +226,8 @@ func TestAFalseAlarmChangesNoRetention(t *testing.T) {
 func TestAFalseAlarmTellsABeginningFromAnAdoption(t *testing.T) {
 	s := newAlarms(t, startServer(t), alarmingOrder)
 	s.steps("!adopt order a old")
-	s.says(s.advice(), cli.ExitOK, "!+ begin in old")
+	s.says(s.advice(), cli.ExitOK, "!+ begins in old")
 	s.steps("!init order b --state old")
-	s.says("spec amend --accept 'begin in old'", cli.ExitOK, "+ begin in old")
+	s.says("spec amend --accept 'begin in old'", cli.ExitOK, "+ begins in old")
 	s.steps("init order c --state old")
 }

@@ -27,7 +27,7 @@ func TestCommandsForARunningSystem(t *testing.T) {
 	s.says("instance adopt job j created --resync", 0, "active -> created (found after a gap)")
 	s.says("instance get j", 0, "(adopted)", "complete (inferred)", "(no action leads here)", "(missed steps)", "(found after a gap)", "read to db:1:7.2")
 	s.says("instance get j -o json", 0, `"adopted": true`, `"source": "db:1"`, `"global": true`, `"kind": "missed"`, `"kind": "reported"`)
-	s.says("deviations", 0, "completed --[__unknown__]-> active", "Nothing leads", "active --[__missed__]-> created")
+	s.says("deviations", 0, "completed changes to active", "Nothing leads", "active --(missed steps)-> created")
 	s.says("model accept job 'completed --[__unknown__]-> active' --owner ann --reason reopened --force", 0)
 
 	s.says("instance transition k '' active --from-state completed --adopt job", 0, "k ok", `adopted in completed first`)

@@ -66,7 +66,10 @@ func (s *shell) run(t *testing.T, args ...string) int {
 		// Each call returns a time half a second later than the one before.
 		Now: func() time.Time { return time.Unix(0, s.ticks.Add(1)*int64(500*time.Millisecond)) },
 	}
-	return run(t.Context(), a, args)
+	status := run(t.Context(), a, args)
+	checkNoReservedNames(t, args, s.stdout.String())
+	checkNoReservedNames(t, args, s.stderr.String())
+	return status
 }
 
 // fields splits a command line at spaces, with single quotes as in a shell.

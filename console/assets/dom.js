@@ -1,5 +1,7 @@
 // Elements from names, attributes and texts. No text is ever read as markup.
 
+import { prose } from './steptext.js';
+
 const SVG = 'http://www.w3.org/2000/svg';
 const handlers = ['onclick', 'onsubmit', 'oninput', 'onchange', 'onkeydown', 'onpointerdown', 'onwheel'];
 
@@ -34,8 +36,8 @@ export const svg = (name, ...rest) => make(tag => document.createElementNS(SVG, 
 export const visible = text => String(text).replace(/[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g,
   c => '\\u' + c.charCodeAt(0).toString(16).padStart(4, '0'));
 
-// name shows a text of users. Its writing direction does not reach beyond it.
-export const name = text => h('bdi', visible(text));
+// name shows a text of users, or a sentence of the server. Its writing direction does not reach beyond it.
+export const name = text => h('bdi', visible(prose(String(text))));
 
 // update makes the children of an element like those of another one, and changes only what differs. So the focus, a
 // selection and the place of the scroll bars stay. Elements with the same data-key belong together;

@@ -7,7 +7,6 @@ import { number } from './format.js';
 const lineHeight = 16, roomForActions = 5; // as in the package api/graph of the server
 
 export const signs = { violates: '✕', unknown: '◇', new: '+', withdrawn: '✓' };
-export const actionName = action => ({ __internal__: 'internal step', __initialisation__: 'begins', __unknown__: 'no action', __missed__: 'missed steps', __resync__: 'after a gap' })[action] || action;
 
 const markOf = mark => ({ GRAPH_MARK_NEVER: 'never', GRAPH_MARK_VIOLATES: 'violates', GRAPH_MARK_UNKNOWN: 'unknown' })[mark] || 'taken';
 const id = (from, action, to) => JSON.stringify([from, action, to]);

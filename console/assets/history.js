@@ -2,7 +2,7 @@
 
 import { h, name } from './dom.js';
 import { clock, date, duration, moment } from './format.js';
-import { actionName } from './graph.js';
+import { actionName, arrowOf } from './steptext.js';
 import { deviationLink, mark, step, styleOf } from './parts.js';
 import { ruleLink, ruleMark, styleOfWord, wordOf } from './rules.js';
 
@@ -69,7 +69,7 @@ function line(spec, version, s, before, longest, label) {
   return h(`li${look ? '.' + look : ''}${label === undefined ? '' : '.here'}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', { title: 'Steps are numbered as they arrive' }, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
-    h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [' → ', name(s.state)], kindNote(s), toldTwice(s), arrival(s),
+    h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [arrowOf(s.action), name(s.state)], kindNote(s), toldTwice(s), arrival(s),
       label ? h('span.tag.marked', null, label) : null, dataOf(s), provenanceOf(s),
       deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
         kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,

@@ -2,7 +2,8 @@
 
 import { h, name, visible } from './dom.js';
 import { settings } from './api.js';
-import { actionName, signs } from './graph.js';
+import { signs } from './graph.js';
+import { actionName, arrowOf } from './steptext.js';
 import { ago, count, moment } from './format.js';
 
 // link returns an address of the console. Empty values are left out.
@@ -36,8 +37,8 @@ export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then
 export const mark = (kind, text = words[kind], title = meanings[kind]) => h(`span.mark.${kind}`, { title }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);
 
 // step shows a transition. A state with the name of the action is named once.
-export const step = t => h('span.step', null, name(t.from || 'new'), ' → ', h('b', null, name(actionName(t.action))),
-  t.to && t.to !== t.action ? [' → ', name(t.to)] : null);
+export const step = t => h('span.step', null, name(t.from || 'new'), arrowOf(t.action), h('b', null, name(actionName(t.action))),
+  t.to && t.to !== t.action ? [arrowOf(t.action), name(t.to)] : null);
 
 // command shows the command that answers the same question.
 export const command = text => {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/lts"
 )
 
@@ -56,7 +57,7 @@ func FromSystem(s *lts.System) Chart {
 		for _, step := range steps {
 			name := internalAction
 			if step.Label != lts.Tau {
-				name = s.Alphabet.Name(step.Label)
+				name = steptext.Label(s.Alphabet.Name(step.Label))
 			}
 			at := slices.IndexFunc(c.Moves[first:], func(m Move) bool { return m.To == int(step.To) })
 			if at < 0 {

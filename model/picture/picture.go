@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/lts/draw"
 	"github.com/spexio/spex/model"
 	"github.com/spexio/spex/spec"
@@ -63,11 +64,7 @@ func chart(s *spec.Specification, steps []model.Transition) draw.Chart {
 			lines[l] = at
 			c.Moves = append(c.Moves, draw.Move{From: l.from, To: l.to, Mark: mark})
 		}
-		action := t.Action
-		if action == spec.Internal {
-			action = "internal step"
-		}
-		c.Moves[at].Actions = append(c.Moves[at].Actions, action)
+		c.Moves[at].Actions = append(c.Moves[at].Actions, steptext.Label(t.Action))
 	}
 	for _, t := range steps {
 		if t == model.Init(t.To) {

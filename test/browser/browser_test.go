@@ -138,6 +138,7 @@ func TestConsole(t *testing.T) {
 	}
 	picture := func(name string) {
 		t.Helper()
+		checkNoReservedNames(ctx, t)
 		if *images == "" {
 			return
 		}

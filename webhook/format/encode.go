@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
 )
@@ -139,7 +140,7 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 		}
 	}
 	if m.Diagnosis != "" {
-		a.Annotations["description"] += "\n" + m.Diagnosis
+		a.Annotations["description"] += "\n" + steptext.Prose(m.Diagnosis)
 	}
 	if m.Conformance != "" {
 		a.Annotations["conformance"] = m.Conformance // as a label it would begin another alert when it changes

@@ -50,7 +50,7 @@ func TestMessages(t *testing.T) {
 		"unclear":           {func(t *statev1.Topic) { t.Message.Seen.Conformance = "unclear" }, "order: deviation new --[ship]-> shipped (unclear)", "", "", ""},
 		"lost":              {func(t *statev1.Topic) { t.Kind = digest.Lost }, "order: lost step ship", "", "https://spex.test/#/instances/order-17", "spex instance get order-17"},
 		"shared lost steps": {func(t *statev1.Topic) { t.Kind, t.Transition = digest.Lost, nil }, "order: more held steps are lost", "", "", ""},
-		"beginning":         {func(t *statev1.Topic) { t.Transition = &typesv1.Transition{Action: "__init__", To: "odd"} }, "order: deviation begin in odd", "", "", ""},
+		"beginning":         {func(t *statev1.Topic) { t.Transition = &typesv1.Transition{Action: "__init__", To: "odd"} }, "order: deviation begins in odd", "", "", ""},
 		"new step":          {func(t *statev1.Topic) { t.Kind = digest.NewStep }, "order: new step, which the specification allows: new --[ship]-> shipped", "", "", ""},
 		"timeout": {func(t *statev1.Topic) {
 			t.Kind, t.Transition, t.Explanation = digest.Timeout, &typesv1.Transition{To: "paid"}, ""
@@ -66,6 +66,24 @@ func TestMessages(t *testing.T) {
 		if !strings.HasPrefix(m.Title, c.title) || !strings.HasPrefix(m.Text, c.text) || c.link != "" && m.Link != c.link || c.command != "" && m.Command != c.command {
 			t.Errorf("%s:\n%s\n%s\n%s\n%s", name, m.Title, m.Text, m.Link, m.Command)
 		}
+	}
+}
+
+func TestOnlyProgramsGetReservedNames(t *testing.T) {
+	m := sender.About(topic(func(t *statev1.Topic) {
+		t.Transition.Action = "__unknown__"
+		t.Explanation = `It allows only "__internal__".`
+	}))
+	m.Diagnosis = []string{"90 % come after the step __internal__"}
+	a := sender.alert(m, at)
+	for _, text := range []string{m.Title + m.Text, a.Annotations["summary"] + a.Annotations["description"], slackText(m)} {
+		text, _, _ = strings.Cut(text, "<https:")
+		if !strings.Contains(text, "new changes to shipped") || strings.Contains(text, "__") {
+			t.Errorf("people read %s", text)
+		}
+	}
+	if got := a.Labels["step"]; got != "new --[__unknown__]-> shipped" {
+		t.Errorf("the label is %s", got)
 	}
 }
 

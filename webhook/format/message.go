@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -84,13 +85,18 @@ type Transition struct {
 	To     string `json:"to"`
 }
 
-func (t *Transition) String() string { return t.write(termtext.Visible) }
+// String returns the step as the label of an alert has it. Routes and silences match that label, so it keeps the reserved names.
+func (t *Transition) String() string {
+	return termtext.Visible(steptext.ForPrograms(t.From, t.Action, t.To))
+}
 
+// write returns the step for people.
 func (t *Transition) write(show func(string) string) string {
-	if t.From == "" {
-		return "begin in " + show(t.To)
+	action := t.Action
+	if !steptext.IsReserved(action) {
+		action = show(action)
 	}
-	return fmt.Sprintf("%s --[%s]-> %s", show(t.From), show(t.Action), show(t.To))
+	return steptext.Transition(show(t.From), action, show(t.To))
 }
 
 // id returns an id that no other message has, also not of another cluster with the same receiver.
@@ -150,11 +156,11 @@ func subject(m *Message, show func(string) string) string {
 	case m.Kind == digest.Lost && m.Spec == "" && m.Transition == nil:
 		return "More held steps are lost"
 	case m.Kind == digest.Lost && m.Spec == "":
-		return "Lost step without an instance: " + show(m.Transition.Action)
+		return "Lost step without an instance: " + show(steptext.Cell(m.Transition.Action))
 	case m.Kind == digest.Lost && m.Transition == nil:
 		return spec + ": more held steps are lost"
 	case m.Kind == digest.Lost:
-		return spec + ": lost step " + show(m.Transition.Action)
+		return spec + ": lost step " + show(steptext.Cell(m.Transition.Action))
 	case m.Spec == "" && m.Kind == digest.Timeout:
 		return "More specifications have instances that time out"
 	case m.Spec == "":
@@ -204,7 +210,7 @@ func text(m *Message, show func(string) string) string {
 		fmt.Fprintf(&b, " Withdrawn, since an earlier step arrived late: %d.", m.Withdrawn)
 	}
 	if m.Explanation != "" {
-		b.WriteString(" " + show(m.Explanation))
+		b.WriteString(" " + show(steptext.Prose(m.Explanation)))
 	}
 	return b.String()
 }

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
@@ -17,7 +18,7 @@ func slackText(m *Message) string {
 	}
 	lines := []string{"*" + escape(strings.ReplaceAll(head, "*", "∗")) + "*", escape(body)}
 	for line := range strings.Lines(m.Diagnosis) {
-		lines = append(lines, escape(inert(strings.TrimSuffix(line, "\n"))))
+		lines = append(lines, escape(inert(steptext.Prose(strings.TrimSuffix(line, "\n")))))
 	}
 	last := ""
 	if link := m.Link; link != "" {

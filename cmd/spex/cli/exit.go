@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
@@ -120,6 +121,7 @@ func (a *App) Describe(err error) string {
 	if hint == "" && errors.Is(err, context.DeadlineExceeded) {
 		hint = "does the cluster have a quorum? See 'spex cluster status', or raise --timeout"
 	}
+	text = steptext.Prose(text)
 	if hint == "" {
 		return text
 	}

@@ -81,7 +81,7 @@ func (a *App) stderrPainter() Painter { return a.painterFor(a.StderrTTY) }
 // Paint escapes a text and colours it.
 func (p Painter) Paint(s Style, text string) Painted {
 	codes := [...]string{Plain: "", Header: "1", Good: "32", Warn: "33", Bad: "31", Faint: "2"}
-	text = termtext.Visible(text)
+	text = readable(text)
 	if !p.colour || codes[s] == "" || text == "" {
 		return Painted(text)
 	}
@@ -129,7 +129,7 @@ func (t *Table) Row(values ...any) {
 			cells[i] = Cell{Text: fmt.Sprint(v)}
 			t.Right[i] = true
 		}
-		if cells[i].Text = termtext.Visible(cells[i].Text); cells[i].Text == "" {
+		if cells[i].Text = readable(cells[i].Text); cells[i].Text == "" {
 			cells[i] = Cell{Text: "-", Style: Faint}
 		}
 	}
@@ -139,7 +139,7 @@ func (t *Table) Row(values ...any) {
 // Note adds an indented line below the last row.
 func (t *Table) Note(text string) {
 	last := len(t.rows) - 1
-	t.notes[last] = append(t.notes[last], termtext.Visible(text))
+	t.notes[last] = append(t.notes[last], readable(text))
 }
 
 // markdown writes the table in Markdown, and its notes as a list below it.
@@ -261,10 +261,10 @@ func (l *Pairs) Add(name string, value any) {
 			c = Cell{Text: fmt.Sprint(v)}
 		}
 	}
-	if c.Text = termtext.Visible(c.Text); c.Text == "" {
+	if c.Text = readable(c.Text); c.Text == "" {
 		c = Cell{Text: "-", Style: Faint}
 	}
-	l.names, l.values = append(l.names, termtext.Visible(name)), append(l.values, c)
+	l.names, l.values = append(l.names, readable(name)), append(l.values, c)
 }
 
 func (l *Pairs) Write(w io.Writer, p Painter) {

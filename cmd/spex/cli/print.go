@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
@@ -14,7 +15,8 @@ type Painted string
 
 // Printf formats like fmt.Fprintf, but escapes control characters, line breaks and bidi marks in every
 // argument that is not Painted. Commands print with it, so that no name of a user can forge a line or
-// control the terminal. TestCommandsPrintSafely refuses other ways.
+// control the terminal. TestCommandsPrintSafely refuses other ways. In the same arguments, Printf replaces the
+// reserved names of actions with words.
 func Printf(w io.Writer, format string, args ...any) {
 	_, _ = io.WriteString(w, string(Sprintf(format, args...)))
 }
@@ -39,16 +41,19 @@ func Sprintf(format string, args ...any) Painted {
 	return Painted(fmt.Sprintf(format, safe...))
 }
 
+// readable prepares a text for people: it has words for the reserved names of actions, and cannot control a terminal.
+func readable(text string) string { return termtext.Visible(steptext.Prose(text)) }
+
 // escaped formats its value and escapes the result.
 type escaped struct{ value any }
 
 // Format implements fmt.Formatter.
 func (e escaped) Format(s fmt.State, verb rune) {
 	if err, ok := e.value.(error); ok && verb != 'q' {
-		_, _ = io.WriteString(s, termtext.Error(err))
+		_, _ = io.WriteString(s, steptext.Prose(termtext.Error(err)))
 		return
 	}
-	_, _ = io.WriteString(s, termtext.Visible(fmt.Sprintf(fmt.FormatString(s, verb), e.value)))
+	_, _ = io.WriteString(s, readable(fmt.Sprintf(fmt.FormatString(s, verb), e.value)))
 }
 
 // Notef writes one line to stderr, in the way of Printf.

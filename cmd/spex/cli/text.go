@@ -5,8 +5,6 @@ import (
 	"unicode"
 
 	"golang.org/x/text/width"
-
-	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // Columns returns how many columns of a terminal a text takes. Wide characters of East Asia take two,
@@ -49,7 +47,7 @@ func (t *Table) Section(text Painted) { t.sections[len(t.rows)] = text }
 // line after the first also with hang. Fold escapes the text in the way of Printf, so every line break
 // in the result is its own.
 func Fold(text, indent, hang string, width int) string {
-	text = termtext.Visible(text)
+	text = readable(text)
 	own := len(text) - len(strings.TrimLeft(text, " "))
 	indent += strings.Repeat(" ", own)
 	text = text[own:]

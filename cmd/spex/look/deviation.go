@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/accepting"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -153,7 +154,7 @@ func deviationJSON(d *spexv1.DeviationInfo) DeviationJSON {
 func drawDeviation(w io.Writer, p cli.Painter, d DeviationJSON) {
 	cli.Printf(w, "%s: %s\n", d.Conformance, d.Explanation)
 	if len(d.AllowedActions) > 0 {
-		cli.Printf(w, "allowed instead: %s\n", strings.Join(d.AllowedActions, ", "))
+		cli.Printf(w, "allowed instead: %s\n", steptext.List(d.AllowedActions))
 	}
 	if d.Consequences.Count > 0 {
 		cli.Println(w, d.Consequences.String())

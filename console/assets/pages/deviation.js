@@ -8,7 +8,8 @@ import { decision } from '../decision.js';
 import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, kindOf, lastOf, lookOf, missing, span, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
-import { actionName, graph } from '../graph.js';
+import { graph } from '../graph.js';
+import { actionNoun, prose } from '../steptext.js';
 import { change, command, consequences, facts, headline, instanceLink, link, quoted, specLink, step, styleOf, table } from '../parts.js';
 import { loadOverdue, overdueNote, ruleLink, selecting, violations, wordOf } from '../rules.js';
 
@@ -21,7 +22,7 @@ function named({ path, query }) {
 }
 const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
 
-export const title = ({ query }, { d, spot }) => spot ? 'Not checked' : d?.title || query.name || 'Deviation';
+export const title = ({ query }, { d, spot }) => spot ? 'Not checked' : prose(d?.title ?? '') || query.name || 'Deviation';
 
 // loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
 async function loadRule(spec, { rules, list }, rule, version, signal) {
@@ -56,7 +57,8 @@ export async function load(params, signal) {
   return { found, d, spec, version, caller, changes, learned, ...story, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
 }
 
-const names = (list, word) => list.map((a, i) => [i ? ` ${word} ` : null, h('b', null, name(actionName(a)))]);
+const names = (list, word) => list.map((a, i) => [i ? ` ${word} ` : null, h('b', null, name(actionNoun(a)))]);
+const atEach = action => action === actionNoun(action) ? 'At each ' : 'At '; // a noun has its own article
 const expression = text => h('code', null, name(text.trim().replace(/\s*\n\s*/g, ' ')));
 
 const instances = list => table([['Instance'], ['When', 'brief']], list.slice(0, listed).map(o => ({
@@ -73,7 +75,7 @@ function aboutRule({ r, versions, all, overdue }, violated = null) {
     versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
     rule.description ? h('p', null, name(rule.description.trim().replace(/\s+/g, ' '))) : null,
     h('p.demand', null,
-      deadline ? 'After ' : 'At each ', names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
+      deadline ? 'After ' : atEach(rule.actions[0]), names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
       deadline ? [', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : [', it requires ', expression(rule.require)],
       rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.'),
     facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], (deadline || Number(c.withdrawn) > 0) && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
@@ -142,7 +144,7 @@ export function view(data, params) {
     headline(lookOf(d), titleOf(d), [stateOf(d), ` ${kindOf(d)}`, lookOf(d) === 'unknown' ? ', which on_error accepts' : null]), missing(found),
     h('div.split.detail', { 'data-key': d.id },
       h('div', null, h('p.explanation', null, name(d.explanation)),
-        d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionName(a)))])) : null,
+        d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionNoun(a)))])) : null,
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),

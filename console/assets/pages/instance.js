@@ -4,6 +4,7 @@ import { h, name } from '../dom.js';
 import { api } from '../api.js';
 import { ago, count, duration, moment } from '../format.js';
 import { graph } from '../graph.js';
+import { actionNoun } from '../steptext.js';
 import { dataOf, finding, historyOf, isSetAside, shownSteps, timeOf, toRule, violatedBy } from '../history.js';
 import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
@@ -19,7 +20,7 @@ export async function load({ path, query }, signal) {
 
 const setAside = list => list.length ? h('p.quiet', null, `Left out: ${list.length === 1 ? 'step' : 'steps'} ${list.map(s => s.seq).join(', ')}, which Spex had inferred before a late step arrived.`) : null;
 
-const heldName = s => name(s.action || `to ${s.to_state}`);
+const heldName = s => name(actionNoun(s.action) || `to ${s.to_state}`);
 
 const expectation = (i, e) => h(e.overdue ? 'p.why' : 'p', null, 'Rule ', toRule(i.spec, i.spec_version, e.rule), e.key.length ? [' (', name(e.key.join(', ')), ')'] : null,
   ` waits for a step after step ${e.seq}, which ${e.overdue ? 'was' : 'is'} due at ${moment(e.deadline)}.`);

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/look"
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/hml"
 	"github.com/spexio/spex/lts/ltsfile"
@@ -151,7 +152,7 @@ func (f *outputFlags) add(cmd *cobra.Command) {
 // write writes the system from the file source to standard output, or atomically to a file.
 func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) error {
 	if f.identifiers {
-		s = withIdentifiers(s)
+		s = renamed(s, hml.Identifier)
 	}
 	if f.wantsSpec(path) {
 		return writeSpec(a, source, path, s)
@@ -184,12 +185,12 @@ func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) erro
 	return atomicfile.Write(path, 0o644, fill)
 }
 
-// withIdentifiers returns a system whose actions have the names that they have in formulas for mCRL2.
-func withIdentifiers(s *lts.System) *lts.System {
+// renamed returns a system whose visible actions have other names.
+func renamed(s *lts.System, name func(action string) string) *lts.System {
 	out := *s
 	out.Alphabet = &lts.Alphabet{}
 	for label := lts.Tau + 1; int(label) < s.Alphabet.Len(); label++ {
-		out.Alphabet.Intern(hml.Identifier(s.Alphabet.Name(label)))
+		out.Alphabet.Intern(name(s.Alphabet.Name(label)))
 	}
 	return &out
 }
@@ -314,8 +315,8 @@ func newLTSDotCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			out := outputFlags{to: string(ltsfile.DOT), tauOut: f.internal}
-			return out.write(a, args[0], inputs.Stdio, f.System)
+			out := outputFlags{to: string(ltsfile.DOT), tauOut: steptext.Cell(f.internal)}
+			return out.write(a, args[0], inputs.Stdio, renamed(f.System, steptext.Cell))
 		},
 	}
 	systemFlags(cmd, &systems)

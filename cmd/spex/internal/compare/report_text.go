@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/lts/explain"
 )
@@ -103,7 +104,7 @@ func (r *reportWriter) text(text string) string {
 	if !r.p.Markdown {
 		return text
 	}
-	return termtext.Markdown(text)
+	return termtext.Markdown(steptext.Prose(text))
 }
 
 // name formats the name of an action or a state, or a code.
@@ -119,6 +120,14 @@ func (r *reportWriter) name(text string) string {
 		return ticks + " " + text + " " + ticks
 	}
 	return ticks + text + ticks
+}
+
+// arrow formats an action between two states.
+func (r *reportWriter) arrow(action string) string {
+	if !steptext.IsReserved(action) {
+		action = r.name(action)
+	}
+	return steptext.Arrow(action)
 }
 
 // drawReport writes how two systems compare.
@@ -187,7 +196,7 @@ func (r *reportWriter) run(title string, t *traceJSON) {
 			}
 			continue
 		}
-		cli.Printf(&run, " --[%s]-> %s", r.name(s.Action), r.name(s.State))
+		cli.Printf(&run, " %s %s", r.arrow(s.Action), r.name(s.State))
 	}
 	r.formattedItem(run.String())
 }
@@ -203,7 +212,7 @@ func (r *reportWriter) coverage(c *view.CoverageJSON, o explain.Options) {
 			r.item(fmt.Sprintf("... and %d more (all of them with --format json)", len(c.Missing)-i))
 			break
 		}
-		r.formattedItem(fmt.Sprintf("%s --[%s]-> %s", r.name(t.From), r.name(t.Action), r.name(t.To)))
+		r.formattedItem(fmt.Sprintf("%s %s %s", r.name(t.From), r.arrow(t.Action), r.name(t.To)))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/internal/verdict/specfile"
@@ -38,8 +39,7 @@ func FindDeviation(ctx context.Context, a *cli.App, c *client.Client, specName, 
 		return nil, &client.PartialError{Failures: failures}
 	}
 	found := slices.DeleteFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool {
-		title := view.DeviationTitle(d)
-		return !slices.Contains([]string{d.GetId(), d.GetTitle(), title, strings.TrimPrefix(title, d.GetConformance()+": ")}, text)
+		return text != d.GetId() && !hasTitle(d, text) && !hasTitle(d, strings.TrimPrefix(text, d.GetConformance()+": "))
 	})
 	switch {
 	case len(found) > 1:
@@ -55,6 +55,12 @@ func FindDeviation(ctx context.Context, a *cli.App, c *client.Client, specName, 
 		return nil, cli.AnswerNo("the specification %q has no deviation %q: 'spex deviations' lists the ids", specName, text)
 	}
 	return nil, cli.AnswerNo("the namespace %q has no deviation %q: 'spex deviations' lists the ids", a.Namespace(), text)
+}
+
+// hasTitle reports whether a text is the title of a deviation, as JSON has it or as people read it.
+func hasTitle(d *spexv1.DeviationInfo, text string) bool {
+	title := d.GetTitle()
+	return text == title || text == steptext.Prose(title) || steptext.Notation(text) == title
 }
 
 // maxSearched bounds the files and directories that FindFile looks at.

@@ -2,11 +2,11 @@ package instance
 
 import (
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -36,7 +36,7 @@ func drawHeldStep(w io.Writer, p cli.Painter, r stepResultJSON) {
 	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(cli.Warn, r.Conformance+": held"))
 	var l cli.Pairs
 	l.Add("  step", view.ShowUnapplied(r.Held.Action, r.Held.State))
-	l.Add("  waits for", strings.Join(r.Held.WaitsFor, ", "))
+	l.Add("  waits for", steptext.List(r.Held.WaitsFor))
 	l.Add("  until", time.Time(r.Held.Until))
 	l.Add("  why", r.Explanation)
 	if r.Duplicate {
@@ -53,7 +53,7 @@ func drawHeldSteps(w io.Writer, p cli.Painter, steps []heldStepJSON) {
 	cli.Printf(w, "\nThese steps wait for others that they follow from:\n")
 	t := cli.NewTable("REQUEST", "SINCE", "STEP", "WAITS FOR", "UNTIL")
 	for _, h := range steps {
-		t.Row(h.RequestID, time.Time(h.Time), view.ShowUnapplied(h.Action, h.State), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
+		t.Row(h.RequestID, time.Time(h.Time), view.ShowUnapplied(h.Action, h.State), steptext.List(h.WaitsFor), time.Time(h.Until))
 		view.AddNotes(t, view.ShowData(h.Data))
 	}
 	t.Write(w, p)

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -152,9 +153,9 @@ func showAction(action, kind string) string {
 	case kind == "inferred" && action == spec.Unknown:
 		return "(no action leads here)"
 	case kind == "inferred":
-		return action + " (inferred)"
+		return steptext.Label(action) + " (inferred)"
 	}
-	return action
+	return steptext.Cell(action)
 }
 
 // showStep writes the step of a response for people.

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -103,7 +104,7 @@ func drawRefused(w io.Writer, p cli.Painter, steps []refusedStepJSON) {
 	count := map[string]int{}
 	var first []refusedStepJSON
 	for _, s := range steps {
-		step := s.Action
+		step := steptext.Cell(s.Action)
 		if s.Operation == "Init" {
 			step = "begin " + s.Spec
 		}

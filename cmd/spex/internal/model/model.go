@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
+	"github.com/spexio/spex/internal/text/steptext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -128,7 +129,7 @@ func drawModel(w io.Writer, p cli.Painter, m modelContentJSON) {
 	}
 	t := cli.NewTable(header...)
 	for _, tr := range m.Relation {
-		row := []any{tr.From, tr.Action, tr.To}
+		row := []any{tr.From, steptext.Cell(tr.Action), tr.To}
 		if m.Coverage != nil {
 			row = append(row, tr.Count, cli.ShowSecond(time.Time(tr.LastTime)))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/accepting"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -57,13 +58,9 @@ func (f *reviewFlags) review(args []string) (client.Review, error) {
 	return r, nil
 }
 
-// parseTransitionArg reads a transition in the notation of 'spex deviations'. It also accepts an
-// initialisation in the notation of .spex files.
+// parseTransitionArg reads a transition in the notation of 'spex deviations' or of .spex files.
 func parseTransitionArg(arg string) (model.Transition, error) {
-	if state, begins := strings.CutPrefix(arg, view.ShowTransition("", "", "")); begins && !strings.Contains(arg, " --[") {
-		return model.Init(state), model.Check(model.Init(state))
-	}
-	return model.ParseTransition(arg)
+	return model.ParseTransition(steptext.Notation(arg))
 }
 
 // reviewArgs requires SPEC and at least one transition.
@@ -85,7 +82,8 @@ func newModelAcceptCommand(a *cli.App) *cobra.Command {
 		Use:   "accept SPEC TRANSITION...",
 		Short: "Add deviating transitions to the model: such steps are ok from then on",
 		Long: `Add deviating transitions to the model of a specification. A TRANSITION is
-written as 'spex deviations' shows it, in quotes: 'FROM --[ACTION]-> TO'.
+written as 'spex deviations' shows it, in quotes: 'FROM --[ACTION]-> TO',
+'FROM changes to TO' or 'begins in STATE'.
 
 An acceptance covers exactly these transitions, not the steps that follow them. It also
 holds in new versions of the specification, unless 'spex spec apply' says otherwise.

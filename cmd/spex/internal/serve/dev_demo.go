@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -188,8 +189,8 @@ func demoOrder(ctx context.Context, a *cli.App, c *client.Client, steps []*spexv
 }
 
 func showDeviation(a *cli.App, r *spexv1.StepResponse) {
-	cli.Printf(a.Stdout, "%s  %s  seq %d  %s --[%s]-> %s  %s\n", a.Now().Format("15:04:05"), r.GetId(), r.GetSeq(),
-		r.GetFromState(), r.GetAction(), r.GetState(), r.GetConformance())
+	cli.Printf(a.Stdout, "%s  %s  seq %d  %s  %s\n", a.Now().Format("15:04:05"), r.GetId(), r.GetSeq(),
+		steptext.Transition(r.GetFromState(), r.GetAction(), r.GetState()), r.GetConformance())
 	if text := r.GetExplanation(); text != "" {
 		cli.Printf(a.Stdout, "          %s\n", text)
 	}

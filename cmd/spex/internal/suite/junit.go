@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/spexio/spex/internal/text/steptext"
 )
 
 type junitSuite struct {
@@ -41,13 +43,14 @@ func (o *Options) writeJUnit(result resultJSON) error {
 	}
 	suite := junitSuite{Name: "spex", Tests: len(findings)}
 	for _, f := range findings {
-		c := junitCase{Class: strings.TrimRight("spex."+f.Namespace+"."+f.Spec, "."), Name: f.Name}
+		c := junitCase{Class: strings.TrimRight("spex."+f.Namespace+"."+f.Spec, "."), Name: steptext.Prose(f.Name)}
+		message := steptext.Prose(f.Text)
 		switch {
 		case f.Fails:
-			c.Failure = &junitMessage{f.Text, f.Text}
+			c.Failure = &junitMessage{message, message}
 			suite.Failures++
 		case f.Kind != kindChecked:
-			c.Skipped = &junitMessage{f.Text, f.Text}
+			c.Skipped = &junitMessage{message, message}
 			suite.Skipped++
 		}
 		suite.Cases = append(suite.Cases, c)

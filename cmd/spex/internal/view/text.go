@@ -7,22 +7,18 @@ import (
 	"unicode"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/text/steptext"
 )
 
 // ShowTransition writes a step for people; an initialisation has no source.
-func ShowTransition(from, action, to string) string {
-	if from == "" {
-		return fmt.Sprintf("begin in %s", to)
-	}
-	return fmt.Sprintf("%s --[%s]-> %s", from, action, to)
-}
+func ShowTransition(from, action, to string) string { return steptext.Transition(from, action, to) }
 
 // ShowUnapplied writes a held or lost step, which may name no action or no state.
 func ShowUnapplied(action, state string) string {
 	if state == "" {
-		return action
+		return steptext.Noun(action)
 	}
-	return strings.TrimSpace(action + " to " + state)
+	return strings.TrimSpace(steptext.Noun(action) + " to " + state)
 }
 
 // ModeCell colours the mode of a model: a model that learns judges no steps.

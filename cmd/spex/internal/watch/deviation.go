@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/text/steptext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -27,13 +28,13 @@ func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 			return drill.Deviation{}, false
 		}
 		return drill.Deviation{
-			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.describeStep(), Why: e.Explanation,
+			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.describeStep(steptext.ForPrograms), Why: e.Explanation,
 		}, true
 	}
 }
 
-// describeStep returns in one line what an instance did.
-func (e WatchJSON) describeStep() string {
+// describeStep returns in one line what an instance did. write formats the transition.
+func (e WatchJSON) describeStep(write func(from, action, to string) string) string {
 	switch {
 	case e.Kind == view.KindName(typesv1.ReportKind_REPORT_KIND_TIMEOUT):
 		return "still in " + e.State
@@ -42,7 +43,7 @@ func (e WatchJSON) describeStep() string {
 	case e.Kind == view.KindName(client.ReportLostStep):
 		return view.ShowUnapplied(e.Transition.Action, e.Transition.To) + "  lost"
 	}
-	step := e.Transition.Show() + "  " + view.ConformanceCell(e.Conformance).Text
+	step := write(e.Transition.From, e.Transition.Action, e.Transition.To) + "  " + view.ConformanceCell(e.Conformance).Text
 	switch {
 	case e.Consequence():
 		return fmt.Sprintf("%s as a consequence of #%d", step, e.Origin.Seq)

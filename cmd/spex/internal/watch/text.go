@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
@@ -96,11 +97,11 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	case e.Finding != nil && e.Kind != "timeout":
 		what, style = e.Finding.Describe()
 	case e.Conformance != "":
-		what, style = e.describeStep(), view.ConformanceCell(e.Conformance).Style
+		what, style = e.describeStep(steptext.Transition), view.ConformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
 		what, style = fmt.Sprintf("still in %s, due %s", e.State, cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
-		what, style = e.describeStep(), cli.Bad
+		what, style = e.describeStep(steptext.Transition), cli.Bad
 	case e.Mode != nil && *e.Mode == "sealed" && e.ModeRevision == 1: // nothing was learned, as with model: specification
 		e.Kind, what = "checking", fmt.Sprintf("version %d", e.SpecVersion)
 	case e.Mode != nil:
