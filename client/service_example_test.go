@@ -35,7 +35,7 @@ func pay(ctx context.Context, spex *client.Client, order string) {
 	_ = spex.TransitionAsync(ctx, order, "pay", "paid") // the Handler hears of errors
 }
 
-// A service that goes on as if nothing had happened while Spex is away. docs/producers.md
+// A service that goes on as if nothing had happened while Spex is away. docs/go.md
 // has it with what it costs.
 func Example_service() {
 	spex, err := dialSpex()

@@ -8,7 +8,7 @@ import (
 
 // The page shows the example, which compiles.
 func TestProducersPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/producers.md")
+	page, err := os.ReadFile("../docs/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,6 +20,6 @@ func TestProducersPage(t *testing.T) {
 	_, code, _ = strings.Cut(code, "```go\n")
 	code, _, ok := strings.Cut(code, "```\n")
 	if !ok || len(code) < 100 || !strings.Contains(string(example), code) {
-		t.Errorf("the service of docs/producers.md does not stand in service_example_test.go:\n%s", code)
+		t.Errorf("the service of docs/go.md does not stand in service_example_test.go:\n%s", code)
 	}
 }

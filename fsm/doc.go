@@ -127,7 +127,7 @@
 //
 // # Runs that leave the model
 //
-// One harmless deviation could hide every violation after it (docs/models.md). A shard therefore also follows the instance
+// One harmless deviation could hide every violation after it (docs/reference/models.md). A shard therefore also follows the instance
 // through the specification. It begins at the first step that a sealed model does not know, or, while the model learns,
 // that the specification does not have: it keeps the places where the instance may be, the frontier, and moves it with
 // every step. When no place is left, the run violates the specification, whatever the model holds.

@@ -162,7 +162,7 @@ func metricsPage(t *testing.T, registry *prometheus.Registry) string {
 
 # Metrics of a server
 
-[Monitoring](../monitoring.md#metrics) says how to scrape and add up these metrics. [Ingest](../ingest.md#monitoring) has metrics of its own.
+[Monitoring](../monitoring.md#metrics) says how to scrape and add up these metrics. [Ingest](../reference/ingest.md#monitoring) has metrics of its own.
 
 | metric | labels | meaning |
 |---|---|---|
