@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/spec"
 )
 
@@ -184,6 +185,7 @@ func literal(f *field, text string) string {
 
 // plain returns a name for a description, which is a format. One of several words gets quotes.
 func plain(name string) string {
+	name = steptext.Label(name)
 	if strings.Contains(name, " ") {
 		name = "'" + name + "'"
 	}

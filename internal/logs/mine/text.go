@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -37,9 +38,9 @@ func (c *candidate) name(taken map[string]bool) {
 		}
 		return strings.Trim(cut, "-")
 	}
-	parts := []string{"", part(c.about), c.form.name}
+	parts := []string{"", part(steptext.Label(c.about)), c.form.name}
 	if len(c.Actions) == 1 || len(c.Actions) > 1 && c.about == "" {
-		parts[0] = part(c.Actions[0])
+		parts[0] = part(steptext.Label(c.Actions[0]))
 	}
 	switch c.form {
 	case earlierForm:
@@ -244,7 +245,9 @@ func writeExceptions(out *bytes.Buffer, indent string, first []Exception, all in
 }
 
 // oneLine makes a text fit for a comment.
-func oneLine(text string) string { return termtext.Visible(strings.Join(strings.Fields(text), " ")) }
+func oneLine(text string) string {
+	return termtext.Visible(steptext.Prose(strings.Join(strings.Fields(text), " ")))
+}
 
 // data declares the fields of the proposed rules, and as comments those that only the others read.
 func (t *text) data(proposed, others *spec.Specification) {
