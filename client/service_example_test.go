@@ -12,7 +12,7 @@ var orderYAML []byte // with //go:embed order.yaml
 // dialSpex is for the start of the service. It does not wait for Spex.
 func dialSpex() (*client.Client, error) {
 	spex, err := client.Dial(context.Background(), client.Options{
-		Addresses: []string{"spex-1:7301", "spex-2:7301", "spex-3:7301"},
+		Addresses: []string{"spex-1:7300", "spex-2:7300", "spex-3:7300"},
 		// What has no answer yet waits here, also while the service is down.
 		Async: client.Async{Dir: "/var/lib/shop/spex"},
 		// The service hears here of steps that deviate, of timeouts, and of steps that are not stored.
