@@ -74,7 +74,7 @@ func TestOnlyProgramsGetReservedNames(t *testing.T) {
 		t.Transition.Action = "__unknown__"
 		t.Explanation = `It allows only "__internal__".`
 	}))
-	m.Diagnosis = []string{"90 % come after the step __internal__"}
+	m.Diagnosis = "90 % come after the step __internal__"
 	a := sender.alert(m, at)
 	for _, text := range []string{m.Title + m.Text, a.Annotations["summary"] + a.Annotations["description"], slackText(m)} {
 		text, _, _ = strings.Cut(text, "<https:")

@@ -17,8 +17,8 @@ func slackText(m *Message) string {
 		head, body = title(m, inert), text(m, inert)
 	}
 	lines := []string{"*" + escape(strings.ReplaceAll(head, "*", "∗")) + "*", escape(body)}
-	for line := range strings.Lines(m.Diagnosis) {
-		lines = append(lines, escape(inert(steptext.Prose(strings.TrimSuffix(line, "\n")))))
+	for line := range strings.Lines(steptext.Prose(m.Diagnosis)) {
+		lines = append(lines, escape(inert(strings.TrimSuffix(line, "\n"))))
 	}
 	last := ""
 	if link := m.Link; link != "" {
