@@ -205,3 +205,15 @@ func TestEveryDraftPassesItsOwnLog(t *testing.T) {
 		}))
 	})
 }
+
+// The first step with a key has no earlier step to be compared with, so it is no evidence.
+func TestSupportNeedsAnEarlierStepWithTheSameKey(t *testing.T) {
+	d := mined(t, logOf(300, "kind amount", func(s *story) {
+		half := 100 + s.IntN(800)
+		s.step("book", "open", time.Minute, "kind", "charge", "amount", 2*half)
+		for range s.n % 3 {
+			s.step("book", "open", time.Minute, "kind", "refund", "amount", half)
+		}
+	}))
+	says(t, d, "For each kind, the amount of book is that of the last book before it. Held in all 100 instances.")
+}

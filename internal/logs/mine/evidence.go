@@ -186,15 +186,17 @@ func exceptionOf(f *logcheck.Finding) Exception {
 	return Exception{ID: f.Case, Line: f.Line, Existing: f.Existing, Reason: f.Reason}
 }
 
-// comesAfter reports whether a step that the rule checks comes after the action whose last step it reads.
+// comesAfter reports whether a step that the rule checks comes after the action whose last step it reads, with the same key.
 func (c *candidate) comesAfter(p *logcheck.Plan) bool {
-	ready := false
-	for _, st := range p.Steps {
+	ready := map[string]bool{}
+	for i, st := range p.Steps {
 		action := cmp.Or(st.Action, st.To)
-		if ready && slices.Contains(c.Actions, action) {
+		if slices.Contains(c.Actions, action) && ready[c.keyAt(p, i)] {
 			return true
 		}
-		ready = ready || action == c.after
+		if action == c.after {
+			ready[c.keyAt(p, i)] = true
+		}
 	}
 	return false
 }
@@ -239,10 +241,7 @@ func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan) []float64 {
 		if !opens && !closes {
 			continue
 		}
-		key := ""
-		for _, name := range c.Per {
-			key += valueAt(p, i, name) + "\x00"
-		}
+		key := c.keyAt(p, i)
 		at := seconds(p.EventOf(i).Time)
 		if from, is := open[key]; is && closes {
 			waits = appendWait(waits, from, at)
@@ -264,6 +263,15 @@ func appendWait(waits []float64, from, until float64) []float64 {
 		return waits
 	}
 	return append(waits, max(0, until-from))
+}
+
+// keyAt joins the values that the i-th step has for the fields of Per.
+func (c *candidate) keyAt(p *logcheck.Plan, i int) string {
+	key := ""
+	for _, name := range c.Per {
+		key += valueAt(p, i, name) + "\x00"
+	}
+	return key
 }
 
 // valueAt returns a field of the i-th step, or else of the metadata.
