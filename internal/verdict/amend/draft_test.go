@@ -110,3 +110,22 @@ prunable_states: terminal
 		}
 	}
 }
+
+func TestWhichRulesRememberAnAction(t *testing.T) {
+	for expression, want := range map[string]bool{
+		"count.paid > 0":         true,
+		"0 < count.paid":         true,
+		`sum["paid"].amount > 0`: true,
+		`count['paid'] > 0`:      true,
+		"last.paid.due - time":   true,
+		"count.paid_out > 0":     false,
+		"data.paid > 0":          false,
+		"sum.discount.paid > 0":  false,
+	} {
+		for _, r := range []spec.Rule{{Require: expression}, {When: expression}, {Within: expression}} {
+			if got := remembers(r, "paid"); got != want {
+				t.Errorf("%+v: %v, want %v", r, got, want)
+			}
+		}
+	}
+}

@@ -2,8 +2,8 @@ package amend
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/spexio/spex/spec"
 )
@@ -40,8 +40,10 @@ func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named b
 
 // remembers reports whether a rule expects an action, or seems to read its totals.
 func remembers(r spec.Rule, action string) bool {
-	text := r.Require + " " + r.When
-	return slices.Contains(r.Expect, action) || strings.Contains(text, "."+action) || strings.Contains(text, fmt.Sprintf("[%q]", action))
+	name := regexp.QuoteMeta(action)
+	totals := regexp.MustCompile(`\b(count|sum|last)(\.` + name + `\b|\[["']` + name + `["']\])`)
+	expressions := []string{r.Require, r.When, r.Within}
+	return slices.Contains(r.Expect, action) || slices.ContainsFunc(expressions, totals.MatchString)
 }
 
 // reviewEndings looks at the states that have become terminal, or are so no longer. Once a closed ticket may be reopened,
