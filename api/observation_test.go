@@ -40,6 +40,8 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
 			level = feature.Order // that of its newest fields
+		} else if r.Past != nil {
+			level = feature.FinalAction // that of its newest field
 		} else if protocol.AboutRows(r) {
 			level = feature.Past
 		}
@@ -75,6 +77,16 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
 		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
 			t.Errorf("%v: %v below the level, %v from it on", reading, below, from)
+		}
+	}
+}
+
+func TestAPastNeedsTheLevelOfItsFields(t *testing.T) {
+	for past, level := range map[*typesv1.Past]uint32{{More: true}: feature.Past, {FinalAction: "commit"}: feature.FinalAction} {
+		r := &spexv1.TransitionRequest{Action: "go", Past: past}
+		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
+		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil {
+			t.Errorf("%v: %v below the level, %v from it on", past, below, from)
 		}
 	}
 }
