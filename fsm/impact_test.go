@@ -98,6 +98,37 @@ func TestAnErasureTakesStampsAndIndexKeys(t *testing.T) {
 	}
 }
 
+// The key of an instance that a split has moved would stay for ever, since its erasure happens in another shard.
+func TestASweepTakesTheKeysOfAffectedInstances(t *testing.T) {
+	store := kv.NewMemory()
+	l, s := ordersIn(t, store, 0)
+	kept := Slots{0, 8192}
+	want := 0
+	for i := range 40 {
+		shipUnpaid(l, numbered("o", i), "")
+		if kept.Owns(Key{"default", numbered("o", i)}) {
+			want++
+		}
+	}
+	mustCheckpoint(t, s)
+	s.narrow(kept)
+	for more := true; more; {
+		var err error
+		if more, err = s.Sweep(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := 0
+	eachPair(t, store, func(key, _ []byte) {
+		if key[0] == affectedKind {
+			got++
+		}
+	})
+	if got != want || want == 40 {
+		t.Errorf("%d of 40 keys are left, want %d", got, want)
+	}
+}
+
 func TestAffectedJoinsStoreAndCache(t *testing.T) {
 	l, s := ordersIn(t, kv.NewMemory(), 0)
 	var want []string

@@ -34,6 +34,9 @@ const (
 	expiryKind = 'x'
 )
 
+// afterHead sorts after kv.Head, and before the keys of all kinds.
+const afterHead = kv.Head + "\x00"
+
 // storeFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
 // the old one, and a feature level.
 const storeFormat = 1

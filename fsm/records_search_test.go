@@ -223,7 +223,7 @@ func restored(t *testing.T, s *Shard) *Shard {
 // identifiersIn counts the keys of a store by their identifiers.
 func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
 	counts := map[Key]int{}
-	if err := store.Scan([]byte{classKind}, []byte{0xff}, false, func(encoded, _ []byte) bool {
+	if err := store.Scan([]byte(afterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
 		if key, ok := identifierIn(encoded); ok {
 			counts[key]++
 		}

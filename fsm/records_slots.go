@@ -19,7 +19,7 @@ func (s *Shard) narrow(slots Slots) {
 	rs.dropCache()
 	rs.forgetExpiring()
 	rs.narrow(slots)
-	rs.sweepFrom = string([]byte{classKind})
+	rs.sweepFrom = afterHead
 	rs.writes++
 	s.recount()
 	s.headIsStale = true

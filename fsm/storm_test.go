@@ -194,7 +194,7 @@ func BenchmarkBadDeploy(b *testing.B) {
 				}
 				mustCheckpoint(b, s)
 				stored := 0
-				if err := s.Store().Scan([]byte{classKind}, []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
+				if err := s.Store().Scan([]byte(afterHead), []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
 					b.Fatal(err)
 				}
 				b.ReportMetric(float64(stored)/orders, "B/instance")
