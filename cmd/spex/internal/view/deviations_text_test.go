@@ -61,3 +61,18 @@ func TestDeviationsShowTheJointJudgement(t *testing.T) {
 		t.Errorf("%+v", j)
 	}
 }
+
+func TestABrokenRuleIsShownWithItsDescription(t *testing.T) {
+	rule := func(version uint64, name, description string) *spexv1.RuleInfo {
+		return &spexv1.RuleInfo{Spec: "order", SpecVersion: version, Rule: &typesv1.Rule{Name: name, Description: description}}
+	}
+	resp := &spexv1.ListDeviationsResponse{
+		List:  []*spexv1.DeviationInfo{{State: "open", Spec: "order", SpecVersion: 2, Rule: "covered", Explanation: "7 <= 5 is false."}},
+		Rules: []*spexv1.RuleInfo{rule(1, "covered", "Older words."), rule(2, "another", "Another rule."), rule(2, "covered", "Refunds stay\nwithin payments.\n")},
+	}
+	var b strings.Builder
+	DrawDeviations(&b, cli.Painter{}, resp, true)
+	if !strings.Contains(b.String(), "\n    Refunds stay within payments.\n    7 <= 5 is false.\n") {
+		t.Error(b.String())
+	}
+}
