@@ -261,7 +261,8 @@ func (l *Pairs) Add(name string, value any) {
 			c = Cell{Text: fmt.Sprint(v)}
 		}
 	}
-	if c.Text = readable(c.Text); c.Text == "" {
+	c.Text = readable(c.Text)
+	if c.Text == "" {
 		c = Cell{Text: "-", Style: Faint}
 	}
 	l.names, l.values = append(l.names, readable(name)), append(l.values, c)

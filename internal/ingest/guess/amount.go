@@ -172,7 +172,7 @@ func (p *Plan) chooseMeasures(n *Node) {
 	}
 	for _, m := range n.measures {
 		isOfPrice := main != nil && m.product && m.columns[1] == main.String()
-		if isOfPrice && quantityWords.in(m.columns[0]) && vocabularyOf("price unit").in(m.columns[1]) && !(vocabulary{"total"}).in(m.columns[1]) {
+		if isOfPrice && quantityWords.in(m.columns[0]) && isUnitPrice(m.columns[1]) {
 			main = m
 		}
 	}
@@ -185,6 +185,10 @@ func (p *Plan) chooseMeasures(n *Node) {
 		others := where(n.measures, func(m *measure) bool { return m.String() != main.String() })
 		n.measures = append([]*measure{main}, others[:min(len(others), maxColumns+maxProducts-1)]...)
 	}
+}
+
+func isUnitPrice(column string) bool {
+	return vocabularyOf("price unit").in(column) && !(vocabulary{"total"}).in(column)
 }
 
 // addProducts adds those of a small factor, such as a quantity or a number of nights, and what may be a price.

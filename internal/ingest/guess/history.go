@@ -164,7 +164,8 @@ func (n *Node) bestHistory(status *axis) (best *History) {
 		return best
 	}
 	h := n.histories[0]
-	if h.Unused = "its entries do not end in the states of their rows"; len(h.rows) == 0 {
+	h.Unused = "its entries do not end in the states of their rows"
+	if len(h.rows) == 0 {
 		h.Unused = cmp.Or(h.partial, "it has no entries for the sample")
 	}
 	return h
@@ -222,7 +223,8 @@ func (n *Node) lives(status *axis, h *History, entries []schema.Row, r reading) 
 		if first := status.initial; first != "" && !entered[first] { // the table logs only changes
 			life = slices.Insert(life, 0, first)
 		}
-		if lives = append(lives, life); life[len(life)-1] == status.nameOf(row[status.column]) {
+		lives = append(lives, life)
+		if life[len(life)-1] == status.nameOf(row[status.column]) {
 			agreeing++
 		}
 	}

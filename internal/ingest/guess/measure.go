@@ -160,7 +160,8 @@ func (n *Node) flags() []*axis {
 		isRoutine := bookkeepingWords.has(markName(c.Name)) || c.Kind == schema.JSON || c.Generated
 		mark := n.markOf(c.Name)
 		mayBeUnsent := c.Kind == schema.Text && !n.hasOldRows // an update does not repeat a large value
-		if !isTaken && !isRoutine && !mayBeUnsent && (state{mark}).changes(n.seen) >= few {
+		isFree := !isTaken && !isRoutine && !mayBeUnsent
+		if isFree && (state{mark}).changes(n.seen) >= few {
 			flags = append(flags, mark)
 		}
 	}

@@ -125,7 +125,9 @@ func (p *Plan) named(root *schema.Table, name string) (*schema.Table, error) {
 	var names []string
 	var found *schema.Table
 	for _, t := range p.tables {
-		if names = append(names, t.Name); t.String() == name || t.Name == name && (found == nil || t.Schema == root.Schema) {
+		names = append(names, t.Name)
+		isPreferred := found == nil || t.Schema == root.Schema
+		if t.String() == name || t.Name == name && isPreferred {
 			found = t
 		}
 	}

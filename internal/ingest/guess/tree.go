@@ -142,7 +142,8 @@ func (p *Plan) reach(from *Node, k reference) *Node {
 	referring := where(from.rows, func(row schema.Row) bool { return k.leads(row) != "" })
 	shared := 10*len(groupedBy(referring, k.columns)) < 9*len(referring)
 	unshown := len(referring) < few && !from.passage && !moneyWords.ends(k.to.Name)
-	if !forced && (shared || unshown || lastingWords.ends(k.to.Name)) {
+	mayServeSeveral := shared || unshown || lastingWords.ends(k.to.Name)
+	if !forced && mayServeSeveral {
 		p.leaveOut(k.to, "its rows may serve several rows of "+from.Table.Name)
 		return nil
 	}

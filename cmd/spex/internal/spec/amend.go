@@ -180,7 +180,8 @@ func (f amendFlags) amend(ctx context.Context, a *cli.App, c *client.Client, fil
 	}
 	for _, e := range lacking {
 		t := spec.Transition{From: e.Transition.From, Action: e.Transition.Action, To: e.Transition.To}
-		if e.Why = cmp.Or(e.Why, res.Omitted[t]); e.Why == "" {
+		e.Why = cmp.Or(e.Why, res.Omitted[t])
+		if e.Why == "" {
 			e.Transition = transitionToJSON(res.Written[t])
 			out.Added = append(out.Added, e)
 		} else {
