@@ -223,11 +223,12 @@ func (n *Node) versionColumn() string {
 // sharedColumns returns the columns, such as a currency, in which each row of a child had the value of its parent.
 func (n *Node) sharedColumns() (columns []string) {
 	parents := groupedBy(n.Parent.seen.latest, n.targets)
-	for _, a := range n.axes {
-		c := a.column
-		varies := len(distinct(n.seen.latest, c)) > 1 || (vocabulary{"currency"}).in(c)
-		changes := len(n.seen.changesOf(c)) + len(n.Parent.seen.changesOf(c))
-		if a.kind != schema.Text || !varies || changes > 0 {
+	for _, column := range n.Table.Columns {
+		c := column.Name
+		isCurrency := vocabulary{"currency"}.in(c) && !slices.Contains(n.columns, c) // it may be a key of a table of currencies
+		varies := state(n.axes).has(c) && len(distinct(n.seen.latest, c)) > 1
+		mayMatter := column.Kind == schema.Text && (isCurrency || varies)
+		if !mayMatter || len(n.seen.changesOf(c))+len(n.Parent.seen.changesOf(c)) > 0 {
 			continue
 		}
 		known := where(n.seen.latest, func(row schema.Row) bool { return parents[n.leads(row)] != nil })
