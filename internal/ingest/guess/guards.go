@@ -208,7 +208,8 @@ func (gs *Guards) Mapped() []*Node {
 	})
 }
 
-// Unmapped returns the tables that looked related, and are not in the mapping.
+// Unmapped returns the tables that looked related, and are not in the mapping. A user sees only the first few, so those with
+// amounts come first, beginning with the ones that are named after the first table or after money.
 func (gs *Guards) Unmapped() []LeftOut {
 	tables := where(gs.LeftOut, func(o LeftOut) bool {
 		return !slices.ContainsFunc(gs.Nodes, func(n *Node) bool { return n.History != nil && n.History.Unused == "" && n.History.Table == o.Table })
@@ -216,6 +217,16 @@ func (gs *Guards) Unmapped() []LeftOut {
 	for _, n := range without(gs.Nodes, gs.Mapped()) {
 		tables = append(tables, LeftOut{n.Table, "no rule about it held"})
 	}
+	rank := func(o LeftOut) int {
+		switch {
+		case !slices.ContainsFunc(o.Table.Columns, isAmount):
+			return 2
+		case vocabulary(words(gs.Nodes[0].Table.Name)).in(o.Table.Name), moneyWords.in(o.Table.Name):
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(tables, func(a, b LeftOut) int { return rank(a) - rank(b) })
 	return tables
 }
 

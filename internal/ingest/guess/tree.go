@@ -184,8 +184,13 @@ func (p *Plan) consider(n *Node) {
 	p.add(n)
 }
 
-// The reasons for leaving out a table that several stages give.
-const bare, noRows = "it has no state and no amount", "no row was seen that belongs to the workflow"
+// bare is a reason for leaving out a table that several stages give.
+const bare = "it has no state and no amount"
+
+// noRows is the reason for leaving out a child whose link was never used.
+func (n *Node) noRows() string {
+	return fmt.Sprintf("no row was seen whose %s leads to the workflow through %s", strings.Join(n.columns, ", "), n.Parent.Table.Name)
+}
 
 // obstacle says why a table cannot be in the mapping.
 func (p *Plan) obstacle(t *schema.Table) string {
@@ -218,7 +223,7 @@ func (p *Plan) objection(n *Node) string {
 	case remarkWords.ends(n.Table.Name) && !hasAmount:
 		return bare
 	case isSeldomUsed:
-		return noRows
+		return n.noRows()
 	case n.hops() > maxHops:
 		return fmt.Sprintf("it is more than %d tables away", maxHops)
 	case len(p.Nodes) >= maxNodes:
@@ -308,7 +313,7 @@ func (p *Plan) dropUnseen() {
 	for _, n := range p.Nodes[1:] {
 		linked := slices.ContainsFunc(n.seen.versions, func(row schema.Row) bool { return n.leads(row) != "" })
 		if !slices.Contains(p.Nodes, n.Parent) || !linked && !n.isJournal() {
-			p.drop(n, cmp.Or(n.partial, noRows))
+			p.drop(n, cmp.Or(n.partial, n.noRows()))
 		}
 	}
 	p.prune()

@@ -216,9 +216,18 @@ func tableNames(plan *guess.Plan) string {
 func notReady(dir *attach.Dir, plan *guess.Plan, e *postgres.NotReady) error {
 	lines := []error{fmt.Errorf("the database is not ready for %s", tableNames(plan))}
 	say := func(format string, args ...any) { lines = append(lines, fmt.Errorf(format, args...)) }
-	for _, problem := range e.Problems {
-		say("  - %s", problem)
+	// The file has the problems and the costs too, so a long list is cut unless a person must act on it.
+	list := func(items []string) {
+		const shown = 6
+		for i, item := range items {
+			if i == shown && e.SQL != "" && !e.NeedsPerson {
+				say("  - %d more are in %s.", len(items)-shown, dir.Prepare())
+				return
+			}
+			say("  - %s", item)
+		}
 	}
+	list(e.Problems)
 	if e.NeedsPerson {
 		say("SQL cannot solve all of this for you. --without TABLE leaves a child out. A table without children needs no old rows with --amount none.")
 	}
@@ -230,9 +239,7 @@ func notReady(dir *attach.Dir, plan *guess.Plan, e *postgres.NotReady) error {
 	if len(e.Costs) > 0 {
 		say("REPLICA IDENTITY FULL logs the whole old row. By the statistics, it costs:")
 	}
-	for _, cost := range e.Costs {
-		say("  - %s", cost)
-	}
+	list(e.Costs)
 	for _, line := range e.Steps(shellWord(dir.Prepare())) {
 		say("%s", line)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // The summary shows so many specifications and rules, and its lists have about so many characters. The report has the rest.
-const shownSpecs, shownRules, listWidth = 5, 4, 72
+const shownSpecs, shownRules, listWidth = 5, 4, 52
 
 // draw writes the summary, which fits on one screen.
 func (s attachJSON) draw(w io.Writer, p cli.Painter) {
@@ -53,7 +53,7 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 }
 
 func (s attachJSON) drawGuarded(w io.Writer, p cli.Painter) {
-	cli.Printf(w, "%s, %s\n", p.Paint(cli.Header, "Guarded"), s.Specs[0].evidence())
+	cli.Printf(w, "%s, %s of %s\n", p.Paint(cli.Header, "Guarded"), s.Specs[0].evidence(), s.short(s.Specs[0].table))
 	t := cli.NewTable("  TABLE", "STATE IN", "TRANSITIONS", "RULES", "FALSE ALARMS")
 	var others []string
 	for _, table := range s.Tables {

@@ -360,9 +360,20 @@ func (r amendedJSON) draw(w io.Writer, p cli.Painter) {
 	}
 }
 
+// drawEffects shortens the transitions that keep the state: a new state gets one for each action that is allowed in any state.
 func drawEffects(w io.Writer, implied []view.TransitionJSON, changes []string) {
+	const shown = 3
+	stays := 0
 	for _, t := range implied {
-		cli.Printf(w, "  + %s  (not accepted, but it follows from the file)\n", t.Show())
+		if t.From == t.To {
+			stays++
+		}
+		if t.From != t.To || stays <= shown {
+			cli.Printf(w, "  + %s  (not accepted, but it follows from the file)\n", t.Show())
+		}
+	}
+	if stays > shown {
+		cli.Printf(w, "  + %d more like these, which keep their state: -o json lists all\n", stays-shown)
 	}
 	for _, change := range changes {
 		cli.Printf(w, "  %s\n", change)
