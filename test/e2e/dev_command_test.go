@@ -38,7 +38,10 @@ func TestDevChecksACommand(t *testing.T) {
 		{"the status of the command", "", paid + "step a pay; exit 7", 7, "1 deviation"},
 		{"a signal", "", "kill -9 $$", 137, "status 137"},
 		{"no step", "", "true", 1, "nothing was checked"},
-		{"only learning", "lamp.yaml", `"$0" instance init lamp a`, 1, "nothing was checked"},
+		{"only a beginning", "", `"$0" instance init sale a; step b pay`, 1, "nothing was checked"},
+		{"an adopted instance", "", `leave '{"id":"a","action":"pay","spec":"sale","adopt":true}'`, 0, "1 step of 1 instance"},
+		{"a deleted instance", "", paid + `"$0" instance delete a`, 0, "2 steps"},
+		{"only learning", "lamp.yaml", `"$0" instance init lamp a; step a switch lit`, 1, "nothing was checked"},
 		{"an open deadline", "", paid, 0, `rule "shipped" is open for a`},
 		{"an expired deadline", "--expire-deadlines", paid, 1, "Counted as missed"},
 		{"a refused step", "--fail-on-unchecked", paid + "step b pay", 1, "refused 1 step"},
@@ -53,6 +56,9 @@ func TestDevChecksACommand(t *testing.T) {
 			r := startSpex(t, os.Environ(), args...).wait()
 			if r.code != c.status || !strings.Contains(r.stdout+r.stderr, c.says) {
 				t.Fatalf("status %d, want %d and %q:\n%s%s", r.code, c.status, c.says, r.stdout, r.stderr)
+			}
+			if strings.Contains(r.stdout, "spex deviations ID") {
+				t.Errorf("the result names a command that needs the node:\n%s", r.stdout)
 			}
 			if strings.Contains(c.flags, "json") {
 				decode[map[string]any](t, r.stdout)

@@ -80,7 +80,7 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 			add(kindUnchecked, b.GetSpec(), name, b.GetText(), fails)
 		}
 		for _, c := range s.list.GetChecked() {
-			if c.GetSteps() > 0 && !learning[c.GetSpec()] {
+			if s.tookSteps(c) && !learning[c.GetSpec()] {
 				checked = true
 				add(kindChecked, c.GetSpec(), "steps were checked", cli.Plural(c.GetSteps(), "step"), false)
 			}
@@ -88,10 +88,16 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 		findings = append(findings, o.openDeadlines(s)...)
 	}
 	if !checked {
-		const text = "nothing was checked: report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'"
+		const text = "nothing was checked (beginnings do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'"
 		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: text, Fails: o.gates.Any()})
 	}
 	return findings
+}
+
+// tookSteps reports whether a specification had more than beginnings: tests whose steps are all refused still begin instances.
+// The counts cover instances that were deleted, and advanced covers those that were adopted.
+func (s standing) tookSteps(c *spexv1.Checked) bool {
+	return c.GetSteps() > c.GetInstances() || s.advanced[c.GetSpec()]
 }
 
 // isNote reports whether a line only says that the tests lack a case.
@@ -124,6 +130,9 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 			}
 			list := proto.CloneOf(s.list)
 			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, isNote)
+			for _, b := range list.GetBlindSpots() {
+				b.Marks = nil // the node ends now, so no command can show or mark a line
+			}
 			view.DrawDeviations(w, p, list, true)
 			for _, b := range s.list.GetBlindSpots() {
 				if isNote(b) {
