@@ -151,6 +151,8 @@ for term <- terms do
   assert {:ok, %Spex.InstanceManager.Instance{identifier: ^term, meta: ^term}} = Spex.get_instance(term)
 end
 assert_raise ArgumentError, fn -> Spex.transition_async(2, "knock", :shut) end
+assert_raise ArgumentError, fn -> Spex.transition(2, nil, :shut) end
+assert_raise ArgumentError, fn -> Spex.transition(2, :knock, nil) end
 assert {:error, %SpexService.Error{reason: :limit_exceeded}} = Spex.init_instance(Door, :big, String.duplicate("x", 9000))
 
 # Filters see these terms.

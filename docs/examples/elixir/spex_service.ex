@@ -138,7 +138,8 @@ defmodule SpexService do
 
   # `init` and `step` convert their arguments in the calling process, and return the call for the worker.
   defp init(spec, id, meta, initial_state) do
-    body = %{spec: text(spec), id: text(id), meta: Terms.pack(spec, id, meta), initial_state: Terms.name!(initial_state)}
+    state = if initial_state == nil, do: "", else: Terms.name!(initial_state)
+    body = %{spec: text(spec), id: text(id), meta: Terms.pack(spec, id, meta), initial_state: state}
 
     fn ->
       with {:error, %InstanceError{}} = in_use <- post("/instances", Map.put(body, :event_time, now()), id) do

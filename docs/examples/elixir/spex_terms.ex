@@ -21,6 +21,8 @@ defmodule SpexService.Terms do
 
   @doc "The text of a state or an action. Only an atom would come back as it was given."
   @spec name!(atom()) :: String.t()
+  # The service reads an empty name as "work it out", and would accept a step that the library rejects.
+  def name!(empty) when empty in [nil, :""], do: raise(ArgumentError, "#{inspect(empty)} cannot name a state or an action")
   def name!(atom) when is_atom(atom), do: to_string(atom)
   def name!(other), do: raise(ArgumentError, "states and actions are atoms, and #{inspect(other)} is none")
 
