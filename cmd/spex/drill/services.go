@@ -179,6 +179,10 @@ func (d *serviceDrill) conclude(r *drill.Report, g gates, cut error) error {
 		r.Incomplete = cut.Error()
 	}
 	result := cmp.Or(g.deviation, cut, g.dead, idle, unchecked)
+	if g.deviation != nil && idle != nil && !g.idle {
+		// A service that has not started again still has steps in its queue, and these may withdraw a deviation.
+		result = fmt.Errorf("%w, and %s", result, idle.Error())
+	}
 	if g.idle && cut == nil {
 		result = cmp.Or(g.dead, result) // it explains why no step came
 	}

@@ -60,6 +60,7 @@ func TestDrillWithoutLoad(t *testing.T) {
 		"passes":                  {faults: 4},
 		"a deviation":             {gates: gates{deviation: errors.New("1 deviation")}, want: "1 deviation"},
 		"no step after one fault": {shop: shop{silent: "pause b"}, faults: 4, want: "nothing was checked after 1 of 4 faults"},
+		"a slow start":            {shop: shop{silent: "kill b"}, gates: gates{deviation: errors.New("1 deviation")}, want: "1 deviation, and nothing was checked after 1 of 4 faults"},
 		"a blind spot":            {gates: gates{unchecked: errors.New("never ran")}},
 		"a blind spot that fails": {gates: gates{unchecked: errors.New("never ran")}, failOnUnchecked: true, want: "never ran"},
 		"a fault fails":           {shop: shop{failing: "kill a"}, want: "kill of a: no such process"},
