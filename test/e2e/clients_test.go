@@ -153,21 +153,29 @@ func (s *clientScene) kills() {
 	s.wantInnocent(0)
 }
 
+// outage leaves more steps than fit into a file or a batch. They are of many sales, since each step of one sale waits for the disk.
 func (s *clientScene) outage() {
+	const sales = 100
+	actions := []string{"pay", "pack", "pack", "pack", "pack", "ship"}
 	dir := s.t.TempDir()
 	s.proxy.down.Store(true)
 	d := s.start(dir)
-	d.do("begin", "a", "sale")
-	actions := append([]string{"pay"}, slices.Repeat([]string{"pack"}, 700)...)
+	for id := range sales {
+		d.do("begin", id, "sale")
+	}
 	for _, action := range actions {
-		d.do("step", "a", action)
+		for id := range sales {
+			d.do("step", id, action)
+		}
 	}
 	reported := time.Now()
 	s.kill(d)
 	s.proxy.down.Store(false)
 	s.start(dir).flush()
-	if at := s.wantSteps("a", actions...)[0].GetEventTime(); at == nil || at.AsTime().After(reported) {
-		s.t.Errorf("the event time is %v, want one before %v", at, reported)
+	for id := range sales {
+		if at := s.wantSteps(id, actions...)[0].GetEventTime(); at == nil || at.AsTime().After(reported) {
+			s.t.Errorf("the event time is %v, want one before %v", at, reported)
+		}
 	}
 	s.wantInnocent(0)
 }
