@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // usual has the usual names of the columns, without blanks and signs, in groups: a name of an earlier
@@ -82,6 +84,9 @@ func (s *tableSource) advice(role string) string {
 			return ""
 		}
 		return fmt.Sprintf("if the events are the list %q, jq takes them out: jq -c '.%s[]'", s.json.wrapped, s.json.wrapped)
+	}
+	if jsonrecords.HasUnknownPrefix(strings.Join(s.header, ",")) {
+		return jsonrecords.HintPrefix
 	}
 	if len(s.header) == 1 {
 		return "if the line has several columns, name the character between them with --delimiter"

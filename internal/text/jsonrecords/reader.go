@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 )
 
 // DefaultMaxBytes is the largest record, unless Options says otherwise.
@@ -59,6 +60,8 @@ type Error struct {
 	Err  error
 	// Fatal says that the next record cannot be found. It is never set for JSON Lines.
 	Fatal bool
+	// Hides is how many objects, at least, follow a damaged one in its line. Where they begin is not certain, so they are lost too.
+	Hides int
 }
 
 // Error returns the line and the reason.
@@ -153,7 +156,22 @@ func (r *Reader) Next() (Record, error) {
 	} else if err = r.unwrap(string(r.record), &rec); err == nil {
 		return rec, nil
 	}
-	return rec, &Error{Line: rec.Line, Err: err}
+	return rec, r.explain(rec, err)
+}
+
+// explain returns the error about the present record, with what the rest of its line shows.
+func (r *Reader) explain(rec Record, err error) *Error {
+	bad := &Error{Line: rec.Line, Err: err}
+	if r.next != line && r.next != restOfLine {
+		return bad
+	}
+	text := string(r.record)
+	if bad.Hides = strings.Count(text, `}{"`) + strings.Count(text, `} {"`); bad.Hides > 0 {
+		bad.Err = fmt.Errorf("%w; the objects that follow in its line cannot be read either: at least %d", err, bad.Hides)
+	} else if !rec.Prefixed && HasUnknownPrefix(text) {
+		bad.Err = fmt.Errorf("%w; %s", err, HintPrefix)
+	}
+	return bad
 }
 
 func (r *Reader) tooLarge() error {
@@ -165,7 +183,7 @@ func (r *Reader) seek() error {
 	for {
 		ahead, err := r.in.Peek(1)
 		if err == io.EOF && r.next >= firstElement {
-			return &Error{r.line, errors.New("the array has no closing bracket: the input is cut off"), true}
+			return &Error{Line: r.line, Err: errors.New("the array has no closing bracket: the input is cut off"), Fatal: true}
 		} else if err != nil {
 			return err
 		}
@@ -191,7 +209,7 @@ func (r *Reader) seek() error {
 		case r.next == comma && c == ',':
 			r.next = element
 		case r.next == comma:
-			return &Error{r.line, errors.New("a comma or a closing bracket is missing after a record"), true}
+			return &Error{Line: r.line, Err: errors.New("a comma or a closing bracket is missing after a record"), Fatal: true}
 		default:
 			return nil
 		}
@@ -248,7 +266,7 @@ func (r *Reader) readValue() error {
 	var n nesting
 	for {
 		if _, err := r.in.Peek(1); err == io.EOF {
-			return &Error{first, errors.New("the record does not end: the input is cut off, or a quote or bracket is missing"), true}
+			return &Error{Line: first, Err: errors.New("the record does not end: the input is cut off, or a quote or bracket is missing"), Fatal: true}
 		} else if err != nil {
 			return err
 		}
@@ -258,9 +276,9 @@ func (r *Reader) readValue() error {
 		r.skip(size)
 		switch {
 		case len(r.record) > r.options.MaxBytes:
-			return &Error{first, r.tooLarge(), true}
+			return &Error{Line: first, Err: r.tooLarge(), Fatal: true}
 		case len(r.record) == 0:
-			return &Error{first, fmt.Errorf("a record is missing before %q", part[0]), true}
+			return &Error{Line: first, Err: fmt.Errorf("a record is missing before %q", part[0]), Fatal: true}
 		case ended:
 			return nil
 		}

@@ -10,7 +10,7 @@ var (
 	// fluentBitPrefix is that of Fluent Bit's output file: tag: [time, {...}].
 	fluentBitPrefix = regexp.MustCompile(`^(\S+): \[([1-9]\d*(?:\.\d+)?), \{`)
 	// fluentdPrefix is that of Fluentd's outputs file and s3, with tabs, or of its output stdout.
-	fluentdPrefix = regexp.MustCompile(`^(\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z| ?[+-][\d:]+)?)(?:\t(\S+)\t| (\S+): )\{`)
+	fluentdPrefix = regexp.MustCompile(`^(\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z| ?[+-][\d:]+)?|\d{10}(?:\.\d+)?)(?:\t(\S+)\t| (\S+): )\{`)
 	// lokiPrefix is that of logcli: the time, and the labels in which the streams differ.
 	lokiPrefix = regexp.MustCompile(`^` + timeText + ` \{(?:\w+="(?:[^"\\]|\\.)*"(?:, )?)*\} +\{`)
 )
@@ -29,6 +29,15 @@ func shippedLine(line string) (w wrapped, ok bool) {
 		return wrapped{text: behind(found[0]), fields: Value("{}").With("time", quoted(found[1]))}, true
 	}
 	return w, false
+}
+
+// HintPrefix is the advice for a line for which HasUnknownPrefix is true.
+const HintPrefix = `the line has an unknown prefix before its JSON: if the JSON has the event and its time, sed 's/^[^{]*//' removes the prefix`
+
+// HasUnknownPrefix reports whether a line that is no record ends in one, as a line of syslog does.
+func HasUnknownPrefix(line string) bool {
+	at := strings.IndexByte(line, '{')
+	return at > 0 && beginsObject(line[at:]) && isRecord(line[at:])
 }
 
 // lineFields are the fields in which shippers and log services keep the line of a program.
