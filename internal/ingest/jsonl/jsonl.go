@@ -38,7 +38,7 @@ type Config struct {
 	Rotated string `yaml:"rotated"`
 	// MaxLineBytes is the size above which a line is a bad record. 0 means jsonrecords.DefaultMaxBytes.
 	MaxLineBytes int `yaml:"max_line_bytes"`
-	// SkipDuplicates makes equal lines one event, which counts once.
+	// SkipDuplicates makes equal lines one event, which counts once. The mapper does that, since it knows the time of the event.
 	SkipDuplicates bool `yaml:"skip_duplicates"`
 	// StateDir keeps what tells inputs apart, and how far File is stored. The default is below the user's home.
 	StateDir string `yaml:"state_dir"`
@@ -79,7 +79,6 @@ func (r *reader) Read(ctx context.Context, sink source.Sink) error {
 		return err
 	}
 	ids := newPositions(dir, r.Log)
-	ids.namesEvents = r.SkipDuplicates
 	defer ids.close()
 	if r.Follow {
 		return follow(ctx, r, dir, ids, sink)

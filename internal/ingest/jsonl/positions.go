@@ -1,8 +1,6 @@
 package jsonl
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"log/slog"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -14,8 +12,6 @@ import (
 // must stay the same.
 type positions struct {
 	plain, prefixed identities
-	// namesEvents gives each record a hash of its text as the id of its event.
-	namesEvents bool
 }
 
 func newPositions(dir string, log *slog.Logger) *positions {
@@ -24,16 +20,12 @@ func newPositions(dir string, log *slog.Logger) *positions {
 
 // record takes the next line of the input, and returns what there is for the sink.
 func (p *positions) record(line jsonrecords.Record, bad *jsonrecords.Error, at source.Place) (r source.Record, ok bool) {
-	r = source.Record{JSON: string(line.Value), Place: at}
+	r = source.Record{JSON: string(line.Value), Inner: string(line.Inner), Place: at}
 	if line.Text != "" {
 		r.Position = p.of(line).position(line.Text)
 	}
 	if bad != nil {
 		return source.Record{Err: bad.Err, Place: at}, true
-	}
-	if p.namesEvents {
-		sum := sha256.Sum256([]byte(r.JSON))
-		r.EventID = hex.EncodeToString(sum[:16])
 	}
 	return r, r.JSON != ""
 }

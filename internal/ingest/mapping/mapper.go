@@ -44,7 +44,9 @@ type Mapper struct {
 	timeColumns map[*Step]timeColumn
 	// shipped is set once a record has had its event as text in a field.
 	shipped bool
-	recent  *recentLines
+	// inner is what the program wrote, if the present record has a wrapper.
+	inner  string
+	recent *recentLines
 	usage
 	reading
 }
@@ -92,6 +94,7 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 		p.record.JSON = p.record.JSON.With("after", cmp.Or(p.record.JSON.Get(before), "null"))
 	}
 	p.record.JSON = p.record.JSON.Resolved(p.nested...)
+	p.inner = r.Inner
 	if err := p.unpack(); err != nil {
 		return nil, err
 	}
@@ -247,9 +250,11 @@ func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *sou
 		if event = p.required(s.eventID); event == "" {
 			p.check(s.eventID, errEmpty)
 		}
+	} else if p.skipsDuplicates() {
+		event = p.eventOfLine(step, r)
 	}
 	if event == "" {
-		p.warnOfDuplicate(s, r)
+		p.warnOfDuplicate(step, s, r)
 		return
 	}
 	// Request ids belong to an instance. Its first step of a record has the id that after names.

@@ -100,6 +100,9 @@ func (r *reading) field(x *expression, text string, isNumber bool) (value string
 // plain returns a number that names something without an exponent or a fraction of 0, unless the specification or an instance has the name as it is.
 func (r *reading) plain(x *expression, number string) string {
 	plain := eventlog.PlainNumber(number)
+	if x.key == "id" && strings.ContainsAny(plain, "eE") {
+		r.warn(x, "the number %s may have lost digits, so it names an instance as it is written: write long ids as text", number)
+	}
 	if r.Stored != nil && (x.key == "id" || x.key == "parent") {
 		plain = cmp.Or(r.Stored(eventlog.FormerIDs(number)), plain)
 	}

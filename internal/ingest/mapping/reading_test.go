@@ -155,7 +155,7 @@ func TestNumbersAsNames(t *testing.T) {
 	p := mapperOf(t, "steps: [{spec: job, id: e.v, state: e.v}]")
 	p.Declare("job", &typesv1.Specification{Transitions: []*typesv1.Transition{{From: "1", Action: "a", To: "2.0"}}})
 	got, warnings := mapAll(p, recordsOf(`1|1.0|"1.0"|2.0|4.2E1|1.5|1.0E20`), func(s *spexv1.TransitionRequest) string { return s.Id + " " + s.ToState })
-	if checkWarnings(t, "ids", warnings, "the number 1.0 names the instance 1"); got != "1 1|1 1|1.0 1.0|2 2.0|42 42|1.5 1.5|1.0E20 1.0E20" {
+	if checkWarnings(t, "ids", warnings, "the number 1.0 names the instance 1|1.0E20 may have lost digits"); got != "1 1|1 1|1.0 1.0|2 2.0|42 42|1.5 1.5|1.0E20 1.0E20" {
 		t.Error(got)
 	}
 }

@@ -1,9 +1,11 @@
 package mapping
 
 import (
-	"github.com/cespare/xxhash/v2"
+	"fmt"
+	"regexp"
+	"strings"
 
-	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
@@ -14,7 +16,7 @@ func (p *Mapper) unpack() error {
 	if !ok {
 		return nil
 	}
-	whole, _, err := outer.Unpacked(field)
+	whole, inner, err := outer.Unpacked(field)
 	if err != nil && p.shipped {
 		return err
 	}
@@ -30,6 +32,7 @@ func (p *Mapper) unpack() error {
 	}
 	if gains {
 		p.record.JSON = whole
+		p.inner = string(inner)
 		p.shipped = true
 	}
 	return nil
@@ -44,25 +47,35 @@ func countPresent(record jsonrecords.Value, paths [][]string) (n int) {
 	return n
 }
 
-// recentLines has a line for each remainder of their hashes. So it remembers most of the last ten thousand lines, and some before them.
-type recentLines [1 << 15]struct {
-	sum uint64
-	at  source.Position
+// hintOfText says how to read a missing field that the present record has in JSON as text, or returns "".
+func (p *Mapper) hintOfText(missing expr.Missing) string {
+	field, isOfRecord := strings.CutPrefix(string(missing), "e.")
+	if !isOfRecord {
+		return ""
+	}
+	wanted := jsonrecords.PathOf(strings.Split(field, ".")...)
+	for path, value := range p.record.JSON.Leaves() {
+		if !value.HoldsObject() {
+			continue
+		}
+		inner, _ := jsonrecords.Parse(value.Text()) // an object that is cut off has no fields
+		if inner.Get(wanted) != "" {
+			return fmt.Sprintf("%s has JSON as text: write parseJSON(%[1]s).%s", asExpression(string(path)), field)
+		}
+	}
+	return ""
 }
 
-// warnOfDuplicate looks at a record whose step nothing identifies. Without a time, equal lines may well be different events.
-func (p *Mapper) warnOfDuplicate(s *Step, r *source.Record) {
-	if p.m.Source.JSONL == nil || s.time == nil || s.position != nil {
-		return
+var plainPath = regexp.MustCompile(`^[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$`)
+
+// asExpression returns the expression that reads a dotted path of the record.
+func asExpression(path string) string {
+	if plainPath.MatchString(path) {
+		return "e." + path
 	}
-	if p.recent == nil {
-		p.recent = new(recentLines)
+	text := "e"
+	for key := range strings.SplitSeq(path, ".") {
+		text += fmt.Sprintf("[%q]", key)
 	}
-	sum := xxhash.Sum64String(r.JSON)
-	last := &p.recent[sum%uint64(len(p.recent))]
-	if last.sum == sum && last.at != r.Position {
-		p.warn(s.time, "a line is identical to an earlier one, also in its time, and both count: if it was written twice, give the source skip_duplicates: true")
-	}
-	last.sum = sum
-	last.at = r.Position
+	return text
 }

@@ -51,6 +51,9 @@ func (p *Mapper) Hint(err error) string {
 	if flat := strings.TrimPrefix(string(missing), "e."); strings.Contains(flat, ".") && p.record.JSON.Get(jsonrecords.PathOf(flat)).Kind() > jsonrecords.Null {
 		return fmt.Sprintf("the record has a key with dots: write e[%q]", flat)
 	}
+	if hint := p.hintOfText(missing); hint != "" {
+		return hint
+	}
 	if missing == "" || len(p.known) == 0 || slices.Contains(p.known, string(missing)) {
 		return ""
 	}

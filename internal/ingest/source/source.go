@@ -121,6 +121,8 @@ type Record struct {
 	MayHaveCounted bool
 	// Position makes a record count once. With the instance, it also identifies the event.
 	Position Position
+	// Inner is what the program wrote, if JSON also has the fields of a container runtime or a shipper.
+	Inner string
 	// EventID identifies an event that may recur at another position. It may be empty.
 	EventID string
 	// Time is when the event happened, or zero if the source does not know.

@@ -52,6 +52,6 @@ func (s *tableSource) countDuplicate(line int) {
 		return
 	}
 	s.duplicates++
-	const advice = ", as when a shipper resends or exports overlap. That can cause deviations: --skip-duplicates counts such events once"
+	const advice = ", as when a shipper resends or exports overlap. If such lines are one event, they can cause false deviations: --skip-duplicates counts them once"
 	s.log.notes.count("1 event is identical to another one in every field"+advice, "%d events are identical to another one in every field"+advice, line)
 }
