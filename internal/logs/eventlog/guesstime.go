@@ -120,16 +120,25 @@ func (s *tableSource) guessTimes(rows [][]string, taken []int) (date, clock int,
 	if date < 0 || !hasDays(rows, date) {
 		return date, -1, candidates
 	}
-	if named := slices.DeleteFunc(slices.Clone(withClocks), func(i int) bool { return !slices.Contains(clockNames, plain(header[i])) }); len(named) == 1 {
-		withClocks = named
-	}
-	if len(withClocks) == 1 {
-		return date, withClocks[0], nil
+	if clock = s.onlyClock(withClocks); clock >= 0 {
+		return date, clock, nil
 	}
 	if finer := slices.DeleteFunc(withDates, func(at int) bool { return !s.refines(rows, at, date) }); len(finer) == 1 && len(withClocks) == 0 {
 		return finer[0], -1, nil
 	}
 	return date, -1, nil
+}
+
+// onlyClock returns the only one of some columns with times of day, or the only one with a usual name, or -1.
+func (s *tableSource) onlyClock(columns []int) int {
+	named := slices.DeleteFunc(slices.Clone(columns), func(i int) bool { return !slices.Contains(clockNames, plain(s.header[i])) })
+	switch {
+	case len(named) == 1:
+		return named[0]
+	case len(columns) == 1:
+		return columns[0]
+	}
+	return -1
 }
 
 // refines reports whether a column has times of day, on the days that another column has in the same rows.

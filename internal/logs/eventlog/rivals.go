@@ -9,12 +9,13 @@ import (
 // rival is a column with times. A log may have several, such as created_at, which is the same in all rows of a
 // case, and updated_at.
 type rival struct {
-	at int
+	// at is its position. clockAt is that of the time of day if it has only dates, or -1.
+	at, clockAt int
 	// first has a hash of the first value of each case, or 0.
 	first []uint64
 	// varies means that a case has several values.
 	varies bool
-	// unlike means that only one of this and the chosen column has plain numbers.
+	// unlike means that only one of this and the chosen column has plain numbers, or that some values of this column are no times.
 	unlike bool
 	// ofEvents means that its name and its first values allow it to be the time of the events.
 	ofEvents bool
@@ -28,14 +29,26 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 	if s.timeAt < 0 || s.log.opts.Columns.Timestamp != "" || s.cols.Timestamp == DefaultTimestamp {
 		return nil
 	}
-	out := []rival{{at: s.timeAt}}
+	out := []rival{{at: s.timeAt, clockAt: s.clockAt}}
 	numbers := s.kindsOf(rows, s.timeAt).numbers > 0
+	_, withClocks := s.findTimes(rows, slices.Concat([]int{s.activityAt, s.stateAt, s.clockAt}, s.caseColumns))
 	for _, at := range s.unread() {
 		k := s.kindsOf(rows, at)
-		hasTimes := k.dates > 0 && k.clocks+k.others == 0
-		if hasTimes && (k.numbers == 0 || s.soundsLikeTime(at)) {
-			out = append(out, rival{at: at, unlike: k.numbers > 0 != numbers, ofEvents: 2*k.dates > len(rows) && s.mayBeEventTime(rows, at)})
+		onlyTimes := k.dates > 0 && k.clocks+k.others == 0
+		mostlyTimes := 2*k.dates > len(rows)
+		if !onlyTimes && !mostlyTimes {
+			s.noteUnreadRival(rows, at)
+			continue
 		}
+		if k.numbers > 0 && !s.soundsLikeTime(at) {
+			continue
+		}
+		r := rival{at: at, clockAt: -1, unlike: k.numbers > 0 != numbers || !onlyTimes}
+		if hasDays(rows, at) {
+			r.clockAt = s.onlyClock(withClocks)
+		}
+		r.ofEvents = mostlyTimes && s.mayBeEventTime(rows, &r)
+		out = append(out, r)
 	}
 	if len(out) == 1 {
 		return nil
@@ -46,14 +59,53 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 // plannedTimes has words in the names of times at which something is yet to happen.
 var plannedTimes = words("due deadline expires expiry expiration exp until planned scheduled expected estimated eta next promised available")
 
-func (s *tableSource) mayBeEventTime(rows [][]string, at int) bool {
-	isPlanned := func(at int) bool {
-		return slices.ContainsFunc(nameWords(s.header[at]), func(word string) bool { return plannedTimes[word] })
+func (s *tableSource) isPlanned(at int) bool {
+	return slices.ContainsFunc(nameWords(s.header[at]), func(word string) bool { return plannedTimes[word] })
+}
+
+// noteUnreadRival tells about a column whose values look like times, and cannot be read. No result can be compared with it.
+func (s *tableSource) noteUnreadRival(rows [][]string, at int) {
+	unread := 0
+	var why error
+	for _, row := range rows {
+		text := cleanTime(raw(row, at))
+		if !timeLike.MatchString(text) || isClock(text) {
+			continue
+		}
+		if _, can, trouble := s.times.scan(text); can == 0 {
+			unread++
+			why = notATime(text, trouble)
+		}
 	}
-	isCoarser := hasDays(rows, at) && s.refines(rows, s.timeAt, at)
+	if 2*unread > len(rows) && s.soundsLikeTime(at) && !s.isPlanned(at) {
+		s.log.notes.say("%q may also be the time of the events, and was not compared with %q: %v", s.header[at], s.cols.Timestamp, why)
+	}
+}
+
+// timeIn returns the time that a row has in a rival.
+func (s *tableSource) timeIn(row []string, r *rival) string {
+	text := cleanTime(raw(row, r.at))
+	if r.clockAt < 0 {
+		return text
+	}
+	return joinTimes(text, s.cell(row, r.clockAt))
+}
+
+// timeOption returns the flags that read the times from a column, and from a second one with the time of day unless clockAt is -1.
+func (s *tableSource) timeOption(name string, clockAt int) string {
+	option := fmt.Sprintf("--timestamp %q", name)
+	if clockAt >= 0 {
+		option += fmt.Sprintf(" --timestamp %q", s.header[clockAt])
+	}
+	return option
+}
+
+func (s *tableSource) mayBeEventTime(rows [][]string, r *rival) bool {
+	at := r.at
+	isCoarser := r.clockAt < 0 && hasDays(rows, at) && s.refines(rows, s.timeAt, at)
 	wrapper := s.wrapperColumns()
 	isArrival := slices.Contains(wrapper, at) && !slices.Contains(wrapper, s.timeAt) && s.soundsLikeTime(s.timeAt)
-	return isPlanned(s.timeAt) || !(isPlanned(at) || isCoarser || isArrival)
+	return s.isPlanned(s.timeAt) || !(s.isPlanned(at) || isCoarser || isArrival)
 }
 
 // compareRivals notes which columns have several values in the case n. chosen is the time of the row.
@@ -62,7 +114,7 @@ func (s *tableSource) compareRivals(row []string, n int, chosen string) {
 		r := &s.rivals[i]
 		text := chosen
 		if i > 0 {
-			text = cleanTime(raw(row, r.at))
+			text = s.timeIn(row, r)
 		}
 		if r.varies || text == "" {
 			continue

@@ -10,6 +10,8 @@ import (
 // Rival is a column that is not read, and could have the times, the states or the old states.
 type Rival struct {
 	Column string
+	// TimeOption has the flags that read the times from this column. It is empty for a column of states.
+	TimeOption string
 	// Later is how much later the log ends by the times of this column.
 	Later time.Duration
 	// SoundsOld means that its name makes a pair with that of the states, as old_status does with status.
@@ -55,11 +57,10 @@ func (l *Log) Given() Columns { return l.opts.Columns }
 
 // TimeOption returns the flags that name the columns from which the times are read.
 func (l *Log) TimeOption() string {
-	option := fmt.Sprintf("--timestamp %q", l.Columns().Timestamp)
-	if s, ok := l.src.(*tableSource); ok && s.clockAt >= 0 {
-		option += fmt.Sprintf(" --timestamp %q", s.header[s.clockAt])
+	if s, ok := l.src.(*tableSource); ok {
+		return s.timeOption(s.cols.Timestamp, s.clockAt)
 	}
-	return option
+	return fmt.Sprintf("--timestamp %q", l.Columns().Timestamp)
 }
 
 // KeepRivals fills Case.Rivals with some of OtherColumns that have states, and with the columns that could have the times. A column
@@ -73,7 +74,8 @@ func (l *Log) KeepRivals(withStates []string) {
 	fields := slices.Concat(s.dataAt, s.metaAt)
 	for i := range s.rivals {
 		if r := &s.rivals[i]; r.ofEvents && !slices.Contains(fields, r.at) {
-			times := &rivalTimes{Rival: Rival{Column: s.header[r.at]}, rival: r, column: s.times, begins: map[int]moment{}}
+			named := Rival{Column: s.header[r.at], TimeOption: s.timeOption(s.header[r.at], r.clockAt)}
+			times := &rivalTimes{Rival: named, rival: r, column: s.times, begins: map[int]moment{}}
 			s.kept.times = append(s.kept.times, times)
 		}
 	}
@@ -89,7 +91,7 @@ func (l *Log) KeepRivals(withStates []string) {
 func (s *tableSource) keepRivals(r record, n int, begins bool) error {
 	for _, t := range s.kept.times {
 		t.column.rowZone = s.times.rowZone
-		text := cleanTime(raw(r.cells, t.at))
+		text := s.timeIn(r.cells, t.rival)
 		m, err := t.column.read(text, r.line)
 		if err != nil && t.column.can == 0 { // --time-format describes the chosen column
 			t.column.format = nil
@@ -115,7 +117,8 @@ func (s *tableSource) keepRivals(r record, n int, begins bool) error {
 func (s *tableSource) settleRivals() {
 	for _, r := range s.rivals {
 		if r.ofEvents && r.varies && !s.kept.wanted {
-			s.log.notes.say("%q may also be the time of the events: choose with %s or --timestamp %[1]q", s.header[r.at], s.log.TimeOption())
+			name := s.header[r.at]
+			s.log.notes.say("%q may also be the time of the events: choose with %s or %s", name, s.log.TimeOption(), s.timeOption(name, r.clockAt))
 		}
 	}
 	s.kept.times = slices.DeleteFunc(s.kept.times, func(t *rivalTimes) bool { return !t.varies && s.rivals[0].varies })

@@ -21,7 +21,9 @@ func (s *tableSource) unpackFirst(first []jsonrecords.Record) ([]jsonrecords.Rec
 		outer = append(outer, r.Value)
 		inner = append(inner, event)
 	}
-	if !s.needsInner(pathsIn(outer), pathsIn(inner)) {
+	outerPaths, innerPaths := pathsIn(outer), pathsIn(inner)
+	if !s.needsInner(outerPaths, innerPaths) {
+		s.noteUnreadInner(field, outerPaths, innerPaths)
 		return first, nil
 	}
 	s.log.notes.say("reading the events from the JSON in %q", field)
@@ -64,7 +66,7 @@ func pathsIn(records []jsonrecords.Value) []string {
 			}
 		}
 	}
-	return slices.Collect(maps.Keys(paths))
+	return slices.Sorted(maps.Keys(paths))
 }
 
 // needsInner reports whether records with the outer paths are no events without the inner paths.
@@ -83,6 +85,15 @@ func (s *tableSource) needsInner(outer, inner []string) bool {
 		return true
 	}
 	return !has(outer, c.Case, usual.cases) && has(inner, c.Case, usual.cases)
+}
+
+// noteUnreadInner tells about a case that only the JSON in a field has. A shipper's trace_id and status look like a case and an activity too.
+func (s *tableSource) noteUnreadInner(field jsonrecords.Path, outer, inner []string) {
+	cases := slices.Concat(usual.cases...)
+	at := slices.IndexFunc(inner, func(path string) bool { return s.depthIn(cases, path) >= 0 && column(outer, path) < 0 })
+	if at >= 0 && s.log.opts.Columns.Case == "" {
+		s.log.notes.say("%q has JSON as text, which was not read: if that has the events, give --case %q", field, inner[at])
+	}
 }
 
 // unpack adds the fields of its event to a record, if the log has its events as text.

@@ -90,13 +90,15 @@ func (s *tableSource) noteUnreadOldStates(state string) {
 // StatesAlone reports whether the log has no activities beside its states. Event.Activity is the state then.
 func (c Columns) StatesAlone() bool { return c.State != "" && c.State == c.Activity }
 
-// StateColumns returns the columns of a table that are not read, and have the name of a state after the event.
+// StateColumns returns the columns of a table that are not read, and have the name of a state after the event. The status
+// that a shipper adds is none.
 func (l *Log) StateColumns() []string {
 	s, ok := l.src.(*tableSource)
 	if !ok {
 		return nil
 	}
-	return slices.DeleteFunc(namesOfStates(l.OtherColumns()), func(name string) bool { return s.newStateOf(name) >= 0 })
+	ofWrapper := s.namesOf(s.wrapperColumns())
+	return slices.DeleteFunc(namesOfStates(l.OtherColumns()), func(name string) bool { return s.newStateOf(name) >= 0 || slices.Contains(ofWrapper, name) })
 }
 
 // Sample returns the values that a column of a table has in its first rows, one for each row; a missing one is empty. It is

@@ -55,6 +55,7 @@ func (s *tableSource) guessZones(rows [][]string) string {
 		m, can, _ := s.times.scan(s.timestamp(row))
 		return can != 0 && m.isLocal(can&-can)
 	}
+	var doubtful []string
 	for _, at := range s.unread() {
 		name := plain(s.header[at])
 		// Warehouses have zones too, and topics have offsets.
@@ -63,12 +64,34 @@ func (s *tableSource) guessZones(rows [][]string) string {
 			return strings.ContainsAny(p.s, "/:") && p.zone() && p.east != 0
 		}
 		isVague := name == "zone" || name == "offset"
-		fits := zoneColumns[name] || isVague && slices.ContainsFunc(rows, hasZone)
-		if fits && slices.ContainsFunc(rows, lacksZone) {
+		whose, isNamed := ownerOfZone(s.header[at])
+		fits := isNamed || isVague && slices.ContainsFunc(rows, hasZone)
+		switch {
+		case !fits || !slices.ContainsFunc(rows, lacksZone):
+		case whose == "" || eventWords[whose] || strings.HasPrefix(plain(s.cols.Timestamp), whose):
 			return s.header[at]
+		default:
+			doubtful = append(doubtful, s.header[at])
 		}
 	}
+	if len(doubtful) > 0 && s.log.opts.TimeZone == nil {
+		s.log.notes.say("times without a zone were read as UTC: if %q has their zones, give --zone-column %[1]q", doubtful[0])
+	}
 	return ""
+}
+
+// eventWords stand before the name of a zone that belongs to the event. The zone of a user or a shop need not be that of the times.
+var eventWords = words("event local transaction")
+
+// ownerOfZone returns the words before a usual name of zones, as plain writes them: user for user_time_zone. ok is false for other names.
+func ownerOfZone(name string) (whose string, ok bool) {
+	parts := nameWords(name)
+	for i := range parts {
+		if zoneColumns[strings.Join(parts[i:], "")] {
+			return strings.Join(parts[:i], ""), true
+		}
+	}
+	return "", false
 }
 
 // takeZone makes the zone of a row that of the times which are read next.

@@ -22,6 +22,7 @@ func (r *Reading) stateColumn() (string, error) {
 	}
 	best, bestFit := "", 0.0
 	var doubtful []string
+	patchy := "" // a column that would fit if all rows had a state
 	for _, column := range r.unreadStates() {
 		values := r.log.Sample(column)
 		switch to, from := r.fit(activities, values); {
@@ -29,6 +30,9 @@ func (r *Reading) stateColumn() (string, error) {
 			best, bestFit = column, to
 		case from < 0.75:
 			doubtful = append(doubtful, column)
+			if to >= 0.75 {
+				patchy = column
+			}
 		}
 	}
 	switch {
@@ -41,6 +45,9 @@ func (r *Reading) stateColumn() (string, error) {
 	case r.opts.Mode == StatesAlone || !slices.ContainsFunc(activities, r.table.HasAction):
 		return "", uncertain("the states of %q are in %s, and its actions are not in %q: give --states-only --state %[4]q, or name the column of actions with --activity",
 			r.def.GetName(), wording.List(doubtful, "and"), columns.Activity, doubtful[0])
+	case patchy != "":
+		return "", uncertain("the column %q has states of %q, but some rows have nothing or an object there: --state %[1]q names the first such row, and --actions-only checks no states",
+			patchy, r.def.GetName())
 	}
 	return "", uncertain("the column %q has states of %q, but often not the one to which the action of the row leads: give --state %[1]q if it has the state after each event, or else --actions-only",
 		doubtful[0], r.def.GetName())

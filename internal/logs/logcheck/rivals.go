@@ -71,18 +71,21 @@ func (r *Reading) roleOfStates(cases []eventlog.Case, n int) role {
 }
 
 // question names both options for a role.
-func (r *Reading) question(as role, rival string) string {
+func (r *Reading) question(as role, rival *eventlog.Rival) string {
 	_, state, old := r.Columns()
-	flag, chosen := "--timestamp", r.log.TimeOption()
+	options := func(flag, column string) (string, string) {
+		return fmt.Sprintf("%s %q", flag, column), fmt.Sprintf("%s %q", flag, rival.Column)
+	}
+	chosen, other := r.log.TimeOption(), rival.TimeOption
 	switch {
 	case as == asOldState:
-		flag, chosen = "--from-state", fmt.Sprintf("--from-state %q", cmp.Or(old, eventlog.NoColumn))
+		chosen, other = options("--from-state", cmp.Or(old, eventlog.NoColumn))
 	case as == asState && r.log.Columns().State == "":
-		flag, chosen = "--activity", fmt.Sprintf("--activity %q", state)
+		chosen, other = options("--activity", state)
 	case as == asState:
-		flag, chosen = "--state", fmt.Sprintf("--state %q", state)
+		chosen, other = options("--state", state)
 	}
-	return fmt.Sprintf("The column %q could be the %s, and gives another result. Spex has used %s: confirm that, or give %s %[1]q.", rival, as, chosen, flag)
+	return fmt.Sprintf("The column %q could be the %s, and gives another result. Spex has used %s: confirm that, or give %s.", rival.Column, as, chosen, other)
 }
 
 // readsTimes reports whether a rule or a timeout depends on when events happened.
@@ -142,7 +145,7 @@ func (j *Judge) checkRivals(c eventlog.Case, end time.Time, found []Finding) (do
 		second := Judge{reading: &reading, timed: j.timed}
 		f, changed := firstDifference(found, second.check(j.spare, other, otherEnd).Findings)
 		if changed {
-			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Column)})
+			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Rival)})
 		}
 	}
 	return doubts
