@@ -46,15 +46,26 @@ type addend struct {
 	limited bool
 }
 
+// opposites has the inequality that holds where another does not.
+var opposites = map[string]string{"<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+
 // limitOf returns nil unless a rule has one inequality, and that limits a sum. With a second inequality, the author has bounded the
 // other side too, or has looked at the sign.
 func limitOf(code []instruction, actions []string) *limit {
 	isInequality := func(in instruction) bool { return strings.ContainsAny(in.Op, "<>") }
 	at := slices.IndexFunc(code, isInequality)
-	if at < 0 || slices.ContainsFunc(code[at+1:], isInequality) || !isRequired(code[at+1:]) {
+	if at < 0 {
 		return nil
 	}
 	l := &limit{op: code[at].Op}
+	rest := code[at+1:]
+	if len(rest) > 0 && rest[0].Op == "!" {
+		l.op = opposites[l.op]
+		rest = rest[1:]
+	}
+	if slices.ContainsFunc(rest, isInequality) || !isRequired(rest) {
+		return nil
+	}
 	left := l.takeSide(code[:at], addend{})
 	l.takeSide(left, addend{onLeft: true})
 	slices.Reverse(l.addends)

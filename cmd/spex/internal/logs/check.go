@@ -23,7 +23,6 @@ import (
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -120,7 +119,6 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		return err
 	}
 	c.note(a, log, summary)
-	warnOfLimits(a, out.Summary.BlindSpots)
 	if summary.Findings[logcheck.Forbidden] > 0 {
 		warnOfLabels(a, specs[0])
 	}
@@ -249,15 +247,6 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 	noteRepeats(a, c.reading, s.Repeats)
 	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
 		a.Notef("In %s the first event is one from the middle of a case. If cases began before the log, give --adopt.", cli.Plural(s.Early, "case"))
-	}
-}
-
-// warnOfLimits names the rules that cannot fail. No single case shows that.
-func warnOfLimits(a *cli.App, spots []view.BlindSpotJSON) {
-	for _, b := range spots {
-		if b.Kind == triage.RuleCannotFail {
-			a.Warnf("not checked: %s", b.Text)
-		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/spec"
 )
 
@@ -94,6 +95,9 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 			out.Notes = append(out.Notes, g.Example.Reason)
 		}
 	}
+	for _, b := range out.limitsThatCannotFail() {
+		out.Notes = append(out.Notes, b.Text)
+	}
 	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
 		f := &g.Example
 		return findingGroupJSON{
@@ -104,11 +108,21 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 	return out
 }
 
+// limitsThatCannotFail returns the rules that are not checked although no single case shows that.
+func (l *LogCheckJSON) limitsThatCannotFail() (rules []view.BlindSpotJSON) {
+	for _, b := range l.Summary.BlindSpots {
+		if b.Kind == triage.RuleCannotFail {
+			rules = append(rules, b)
+		}
+	}
+	return rules
+}
+
 func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventlog.Log) {
 	style := cli.Good
 	if l.DeviatingCases > 0 {
 		style = cli.Bad
-	} else if l.IncompleteCases > 0 {
+	} else if l.IncompleteCases > 0 || len(l.limitsThatCannotFail()) > 0 {
 		style = cli.Warn
 	}
 	verb := "conform"
@@ -156,15 +170,15 @@ func drawFindingGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, unit string)
 		unit = "line"
 	}
 	hidden := l.OtherFindings
-	hidden += drawGroups(w, p, l.Findings, true, unit)
-	hidden += drawGroups(w, p, l.Findings, false, unit)
+	hidden += drawGroups(w, p, l, true, unit)
+	hidden += drawGroups(w, p, l, false, unit)
 	if hidden > 0 {
 		cli.Printf(w, "... and %d of other kinds; --out writes all\n", hidden)
 	}
 }
 
 // drawGroups writes the table of the deviations, or that of what was not checked. It returns how many findings had no room.
-func drawGroups(w io.Writer, p cli.Painter, groups []findingGroupJSON, deviates bool, unit string) (hidden int64) {
+func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit string) (hidden int64) {
 	const most = 20
 	heading, style := "NOT CHECKED", cli.Warn
 	if deviates {
@@ -172,7 +186,14 @@ func drawGroups(w io.Writer, p cli.Painter, groups []findingGroupJSON, deviates 
 	}
 	t, shown := cli.NewTable(heading, "COUNT", "CASES", "EXAMPLE"), 0
 	t.Fit = p.Width
-	for _, g := range groups {
+	if !deviates {
+		for _, b := range l.limitsThatCannotFail() {
+			t.Row(cli.Cell{Text: fmt.Sprintf("rule %s: cannot fail", b.Rule), Style: style}, "", "", "")
+			t.Note(b.Text)
+			shown++
+		}
+	}
+	for _, g := range l.Findings {
 		if logcheck.Kind(g.Finding).Deviates() != deviates {
 			continue
 		}

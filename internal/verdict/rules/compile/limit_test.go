@@ -25,6 +25,7 @@ func TestSignsOfLimits(t *testing.T) {
 		{"-(sum.out.n + data.n) < 50 && has(data.n)", "out=1", "sum.out.n + data.n < 50"},
 		{"sum.pay.n - sum.fix.n >= 0", "pay=9 fix=-1 out=0", "sum.pay.n + sum.fix.n >= 0"},
 		{"!(sum.out.n + data.n > sum.pay.n)", "pay=9 out=1", ""},
+		{"!(sum.out.n + data.n > sum.pay.n)", "pay=9 out=-1", "-sum.out.n - data.n <= sum.pay.n"},
 		{"sum.out.n + data.n >= 0", "out=1 out=2", ""},
 		{"data.n <= 5", "out=-18", ""},
 		// Sums of differences and corrections, as spex attach writes them.
