@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/sheettext"
+	"github.com/spexio/spex/internal/text/steptext"
 )
 
 // CSV writes a row for each finding.
@@ -28,7 +29,7 @@ func (c *CSV) Add(res *Result) error {
 		}
 		err := c.w.Write([]string{
 			sheettext.Cell(f.Case), strconv.Itoa(f.Line), at, string(f.Kind), sheettext.Cell(f.Step.From), sheettext.Cell(f.Step.Action), sheettext.Cell(f.Step.To), sheettext.Cell(f.Rule),
-			strconv.FormatBool(f.Tied), sheettext.Cell(f.Reason),
+			strconv.FormatBool(f.Tied), sheettext.Cell(steptext.Prose(f.Reason)),
 		})
 		if err != nil {
 			return err
