@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -61,6 +63,34 @@ a,return,2015-06-02T01:00:00Z,2015-06-02,2015-07-01T08:00:00Z,2014-01-01T08:00:0
 	s.says("log check log hire.yaml --fail-on-unchecked", 0)
 }
 
+func TestRivalTimesInOtherForms(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	const check = "log check log hire.yaml --fail-on-unchecked "
+	// A till has the date and the time of day apart, and the export adds its own time.
+	const both = "--timestamp \"Date\" --timestamp \"Time\""
+	s.write("log", `case,action,timestamp,Date,Time
+a,charge,2015-06-01T22:00:00Z,2015-06-01,08:00
+a,return,2015-06-01T22:00:01Z,2015-06-01,12:00
+`)
+	s.says(check, 1, "could be the time", both)
+	s.says("log info log", 0, both)
+	s.says(check+"--timestamp Date --timestamp Time", 1, "overdue")
+
+	s.write("log", `case,action,timestamp,booked
+a,charge,2015-06-02T00:00:00Z,2015-06-01 08:00
+a,credit,2015-06-02T00:00:01Z,pending
+a,return,2015-06-02T00:00:02Z,2015-06-01 12:00
+`)
+	s.says(check, 1, `"booked" could be the time`)
+
+	s.write("log", `case,action,timestamp,booked_at
+a,charge,2015-06-02T00:00:00Z,2015-06-01 08:00 PDT
+a,return,2015-06-02T00:00:01Z,2015-06-01 12:00 PDT
+`)
+	s.says("log check log hire.yaml", 0, `"booked_at" may also be the time`, "--time-zone")
+	s.says(check+"--time-zone America/Los_Angeles", 1, `"booked_at" could be the time`)
+}
+
 func TestRivalStates(t *testing.T) {
 	s := hireSession(t, "")
 	const check = "log check log hire.yaml --fail-on-unchecked "
@@ -95,6 +125,8 @@ func TestZonesInRows(t *testing.T) {
 		{"Date,Time,Time Zone", "2015-03-08,01:00:00,Central Time (US & Canada)", "2015-03-08,04:30:00,Central Time (US & Canada)"},
 		{"time,zone", "29/03/2015 01:00,Europe/Rome", "29/03/2015 04:30,Europe/Rome"},
 		{"time,utc_offset", "2015-03-29 01:00,+01:00", "2015-03-29 04:30,+02:00"},
+		{"time,event.timezone", "2015-03-29 01:00,+01:00", "2015-03-29 04:30,+02:00"}, // Elastic Common Schema
+		{"created_at,created_tz", "2015-03-29 01:00,Europe/Rome", "2015-03-29 04:30,Europe/Rome"},
 		{"time,tz", "42071.0417,EST", "42071.1875,EDT"},
 	} {
 		s.write("log", fmt.Sprintf("case,action,%s\na,charge,%s\na,return,%s\n", tc[0], tc[1], tc[2]))
@@ -102,6 +134,10 @@ func TestZonesInRows(t *testing.T) {
 		s.says(check+"--zone-column none", 1, "overdue")
 		s.says(check+"--time-zone UTC", 1, "add --zone-column")
 	}
+	s.write("log", "case,action,time,UserTimeZone\na,charge,2015-03-29 01:00,Europe/Rome\na,return,2015-03-29 04:30,Europe/Rome\n")
+	s.says(check, 1, `give --zone-column "UserTimeZone"`)
+	s.says(check+"--zone-column UserTimeZone", 0)
+
 	s.write("log", "case,action,time,tz\na,charge,2015-06-01 08:00,UTC\na,return,2015-06-01 14:00,IST\n")
 	s.says(check, 1, "a zone is not known")
 	s.says(check+"--zone-column tz --time-zone Asia/Kolkata", 0)
@@ -128,7 +164,7 @@ func TestLimitThatCannotFail(t *testing.T) {
 	s.write("meant.yaml", hireSpec+fmt.Sprintf(rule, meant))
 	for _, amount := range []string{"-$30.00", "(30.00)", "30.00-"} { // Square, Excel's accounting format, SAP
 		s.write("log", "case,action,amount\na,charge,20.00\na,credit,"+amount+"\n")
-		s.says("log check log hire.yaml --fail-on-unchecked", 1, "1 rule cannot fail", "negative", meant)
+		s.says("log check log hire.yaml --fail-on-unchecked", 1, "NOT CHECKED", "rule covered: cannot fail", "negative", meant)
 		s.says("log check log meant.yaml", 1, "covered: broken", "!cannot")
 	}
 	s.says("replay log --spec hire", 0)
@@ -152,6 +188,7 @@ func TestShippedLogs(t *testing.T) {
 		"Splunk":        `{"preview":false,"result":{"_raw":%q,"_time":"` + at + `"}}` + "\n",
 		"FluentBit":     `tail.0: [1435708800.000000000, {"log":%q}]` + "\n",
 		"Fluentd":       at + "\tshop.hires\t%s\n",
+		"FluentdUnix":   "1435708800\tshop.hires\t%s\n",
 		"FluentdStdout": `2015-07-01 00:00:00.000000000 +0000 shop: {"message":%q}` + "\n",
 		"Firehose":      "%s",
 		"FireLens":      `{"container_id":"c","source":"stdout","log":%q}`,
@@ -177,8 +214,103 @@ func TestShippedLogs(t *testing.T) {
 
 	s.write("log", `{"Body":"{\"order_id\":9007199254740993,\"event\":\"charge\"}"}`+"\n"+`{"Body":"ping"}`) // SQS
 	s.says("log check log hire.yaml", 0, `JSON in "Body"`)
+	s.says("ingest m.yaml --dry-run", 0, "write parseJSON(e.Body).order_id")
 	writeMapping(s, "", `when: 'parseJSON(e.Body).event != ""', id: parseJSON(e.Body).order_id, action: parseJSON(e.Body).event, data: {x: parseJSON(e.Body).x}`)
 	s.says("ingest m.yaml --dry-run", 0, "9007199254740993", "!no such key")
+}
+
+func TestShippedLogsThatNeedAdvice(t *testing.T) {
+	s := hireSession(t, "")
+	writeMapping(s, "", "id: e.order_id, action: e.event")
+	const event = `{"order_id":"a","event":"charge"}`
+
+	s.write("log", fmt.Sprintf(`{"trace_id":"t","status":"info","message":%q}`, event)) // Datadog
+	s.says("log check log hire.yaml", 2, `"message" has JSON as text`, `--case "order_id"`)
+	s.says("log check log hire.yaml --case order_id", 0, `from "event"`, "!--state")
+
+	s.write("log", fmt.Sprintf(`{"@message":%q}`, event)) // CloudWatch Logs Insights
+	s.says("ingest m.yaml --dry-run", 0, `parseJSON(e[\"@message\"]).order_id`)
+
+	// rsyslog, and Fluentd with commas or without times
+	for _, prefix := range []string{"Jun  1 08:00:00 web shop[7]: ", "2015-06-01T08:00:00Z,shop,", "shop\t"} {
+		s.write("log", prefix+event+"\n")
+		s.says("log check log hire.yaml", 3, "unknown prefix before its JSON")
+		s.says("ingest m.yaml --dry-run", 0, "unknown prefix before its JSON")
+	}
+
+	s.write("log", event+`{"order_id":"b","ev`+event+event+event)
+	s.says("log check log hire.yaml --skip-bad-lines", 0, "events are missing")
+	s.says("ingest m.yaml --dry-run", 0, "cannot be read either: at least 2")
+}
+
+// A shipper that reads a file again gives the lines another time of arrival.
+func TestIdenticalLinesInWrappers(t *testing.T) {
+	s := hireSession(t, "")
+	for name, layout := range map[string]string{
+		"Vector":    `{"timestamp":"2015-07-01T00:00:0%dZ","message":%q}` + "\n",
+		"FluentBit": "app: [143570880%d.0, %s]\n",
+		"Docker":    `{"time":"2015-07-01T00:00:0%dZ","stream":"stdout","log":%q}` + "\n",
+	} {
+		twice := func(event string) string {
+			if name == "Docker" {
+				event += "\n"
+			}
+			return fmt.Sprintf(layout, 1, event) + fmt.Sprintf(layout, 2, event)
+		}
+		s.write("log", twice(fmt.Sprintf(`{"case":%q,"action":"charge","ts":"2015-06-01T08:00:00Z"}`, name)))
+		const step = "id: e.case, action: e.action, time: e.ts"
+		writeMapping(s, "", step)
+		s.says("ingest m.yaml --dry-run", 0, "skip_duplicates")
+		writeMapping(s, "skip_duplicates: true", step)
+		s.says("ingest m.yaml --fail-on-deviation", 0, "1 already read")
+
+		// Only the wrapper has a time, so these are two events.
+		s.write("log", twice(fmt.Sprintf(`{"case":%q,"action":"credit"}`, name)))
+		writeMapping(s, "skip_duplicates: true", "id: e.case, action: e.action, time: 'has(e.time) ? e.time : e.timestamp'")
+		s.says("ingest m.yaml --fail-on-deviation", 0, "!already read")
+	}
+}
+
+// A draft passes the export from which it was mined, and says nothing of a column that the export has not shown.
+func TestMinedExports(t *testing.T) {
+	s := presentSession(t)
+	for _, tc := range []struct{ header, empty, credit, place string }{
+		{"amount", "NA", "-%d.00", "\"Quay %d\nLeith\""},         // R
+		{"\"Net\r\namount\"", "-", "(%d.00)", "Quay\u00a0%d"},    // Excel
+		{strings.Repeat("sum", 25), ".", "%d.00-", " Quay\t%d "}, // SAS
+	} {
+		log := "case,action,place," + tc.header + "\n"
+		for i := range 60 {
+			row := fmt.Sprintf("h%d,%%s,%s,%%s\n", i, fmt.Sprintf(tc.place, i))
+			half := 100 + i*i
+			log += fmt.Sprintf(row, "charge", strconv.Itoa(2*half))
+			for range 1 + i%2 {
+				log += fmt.Sprintf(row, "credit", fmt.Sprintf(tc.credit, half))
+			}
+			log += fmt.Sprintf(row, "return", tc.empty)
+		}
+		s.write("log.csv", log)
+		s.says("spec discover log.csv --name mined --rules", 0, "-sum.credit", "== meta.place", "!return has its")
+		s.says("spec discover log.csv --name mined --rules --out mined.yaml", 0)
+		s.says("log check log.csv mined.yaml --fail-on-unchecked", 0, "60 of 60 cases")
+		if err := os.Remove("mined.yaml"); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestReasonsInFileHaveNoReservedNames(t *testing.T) {
+	s := hireSession(t, "rules: [{name: soon, action: __initialisation__, expect: charge, within: 1h}]\n")
+	s.write("log", "case,action,state,time\na,__initialisation__,free,2015-06-01 08:00\na,charge,hired,2015-06-01 10:00\n")
+	s.says("log check log hire.yaml --out out.csv", 1, "soon: overdue", "!__")
+	out, err := os.ReadFile("out.csv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, reason, found := strings.Cut(string(out), ",soon,")
+	if !found || strings.Contains(reason, "__") {
+		t.Errorf("the file has %s", out)
+	}
 }
 
 func TestIdenticalLines(t *testing.T) {
@@ -216,6 +348,9 @@ func TestNumbersAsIDs(t *testing.T) {
 		s.says("ingest m.yaml --fail-on-deviation", 0)
 		s.says("instance get "+plain, 0, "back")
 	}
+	s.write("log", `{"case":1.5e+20,"action":"charge","time":1400000000}`)
+	s.says("ingest m.yaml --dry-run", 0, "may have lost digits")
+
 	// An instance that was stored as its number was written gets its steps in both spellings.
 	for written, command := range map[string]string{"7e+06": "ingest m.yaml", "8e6": "replay log --spec hire --continue"} {
 		plain := written[:1] + "000000"
@@ -241,6 +376,8 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{"case,action,note\na,charge,null\nnull,charge,x\n", 3, `case is "null", which stands for a missing value`},
 		{"case,action,time\na,#N/A,2015-06-01\n", 3, `action is "#N/A"`},
 		{`{"case":"a","state":"hired"}{"case":"a","state":{"back":"late"}}`, 3, `state is the object {"back":"late"}`},
+		{`{"case":"a","status":"hired"}{"case":"a","status":{"id":3,"name":"back"}}`, 3, `status is the object`},                                   // Jira
+		{`{"case":"a","action":"charge","state":"hired"}{"case":"a","action":"return","state":{"Back":{"late":true}}}`, 2, "nothing or an object"}, // Serde
 		{`{"case":"a","action":"charge"}{"case":{"$oid":"5f"},"action":"charge"}`, 0, `an object for "case"`},
 		{"documentkey,fieldname,sys_created_on\nk,state,2015-06-01 08:00:00\n", 3, `"fieldname"`}, // ServiceNow
 		{"ParentId,Field,CreatedDate\np,Status,2015-06-01T08:00:00Z\n", 3, `"CreatedDate"`},       // Salesforce
