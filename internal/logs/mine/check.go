@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -111,7 +110,7 @@ const maxJudges, judgeInstances = 4, 500
 func (k *checker) runTogether(ctx context.Context, list []*candidate, places []int) (outcome, error) {
 	hearings := make([]*hearing, min(maxJudges, runtime.GOMAXPROCS(0), max(1, len(places)/judgeInstances)))
 	for i := range hearings {
-		h, err := k.newHearing(list, map[*candidate]*evidence{})
+		h, err := k.newHearing(list)
 		if err != nil {
 			return outcome{}, fmt.Errorf("check the proposed rules: %w", err)
 		}
@@ -124,13 +123,12 @@ func (k *checker) runTogether(ctx context.Context, list []*candidate, places []i
 	var judges sync.WaitGroup
 	for i := range hearings {
 		outcomes[i].flagged = map[int]bool{}
-		instance := k.instancesFor(list)
 		judges.Go(func() {
 			for _, place := range places[i*len(places)/len(hearings) : (i+1)*len(places)/len(hearings)] {
 				if ctx.Err() != nil {
 					return
 				}
-				in := instance(place)
+				in := k.seen.Instance(place)
 				outcomes[i].add(place, hearings[i].hear(&in))
 				progress.Done.Add(1)
 			}
@@ -152,20 +150,4 @@ func (k *checker) runTogether(ctx context.Context, list []*candidate, places []i
 		all.refused = append(all.refused, o.refused...)
 	}
 	return all, ctx.Err()
-}
-
-// instancesFor returns Seen.Instance with the values that some rules will get. The result is for one goroutine, and has its own readers.
-func (k *checker) instancesFor(list []*candidate) func(place int) Instance {
-	values := eventlog.NewValues(k.seen.Notation)
-	read := fields{}
-	for name := range k.with(list...).Data {
-		if f := *k.fields[name]; f.reader != nil {
-			f.decide(values, f.kind)
-			read[name] = &f
-		}
-	}
-	if len(read) == 0 {
-		return k.seen.Instance
-	}
-	return func(place int) Instance { return read.rewritten(k.seen.Instance(place)) }
 }

@@ -6,8 +6,8 @@
 // The search reads a sample of bounded size, in which rare actions are as well represented as frequent ones. Each form of rule has a
 // finder, which leaves out what the transitions imply. The finders only guess: they compute with floating point, and know little of
 // what Spex does with unknown values. So the judge of 'spex log check' then runs the candidates on the sample, and those that
-// are to be proposed on all instances. Every exception in a Draft is its result. The judge is spared only the rules about single
-// fields, in the instances that obviously keep them.
+// are to be proposed on all instances. Every exception in a Draft is its result. The judge is spared the instances that a screen passes.
+// The screen runs the same compiled rules with exact values, and leaves every instance with a fault or a doubt to the judge.
 //
 // All that holds is proposed. To fit the limits of a specification, conditions on the same steps are joined, and the rest is named.
 //

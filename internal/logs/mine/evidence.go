@@ -50,13 +50,14 @@ type hearing struct {
 	passed []uint64
 	// ofBeginnings is set if a rule is about the beginning of an instance.
 	ofBeginnings bool
-	// short, unless it is nil, lacks the simple rules. It hears the instances that pass screen, and adds to the same evidence.
-	short  *hearing
+	// read has the fields whose values must be rewritten for the rules, with readers of its own.
+	read fields
+	// screen is nil if the judge must hear all instances.
 	screen *screen
 }
 
-// newHearing returns a hearing for the rules and then the timeouts of one specification. It adds to gathered.
-func (k *checker) newHearing(list []*candidate, gathered map[*candidate]*evidence) (*hearing, error) {
+// newHearing returns a hearing for the rules and then the timeouts of one specification.
+func (k *checker) newHearing(list []*candidate) (*hearing, error) {
 	def, err := compile.Specification(k.with(list...).Proto())
 	if err != nil {
 		return nil, err
@@ -65,17 +66,20 @@ func (k *checker) newHearing(list []*candidate, gathered map[*candidate]*evidenc
 	if err != nil {
 		return nil, err
 	}
-	h := &hearing{judge: judge, initial: k.initial, list: list, passed: make([]uint64, len(def.Rules))}
+	h := &hearing{judge: judge, initial: k.initial, list: list, passed: make([]uint64, len(def.Rules)), read: fields{}}
 	for _, c := range list {
-		gathered[c] = cmp.Or(gathered[c], &evidence{})
-		h.evidence = append(h.evidence, gathered[c])
+		h.evidence = append(h.evidence, &evidence{})
 		h.ofBeginnings = h.ofBeginnings || slices.Contains(c.Actions, spec.Initialisation)
 	}
-	if slices.ContainsFunc(list, isSimple) {
-		h.screen = newScreen(list)
-		h.short, err = k.newHearing(only(list, isSimple, false), gathered)
+	values := eventlog.NewValues(k.seen.Notation)
+	for _, declared := range def.Data {
+		if f := *k.fields[declared.Name]; f.reader != nil {
+			f.decide(values, f.kind)
+			h.read[f.name] = &f
+		}
 	}
-	return h, err
+	h.screen = newScreen(def, h.read)
+	return h, nil
 }
 
 // verdict is what the judge says about a plan. Bit n of passed is set if a step fulfilled rule n.
@@ -95,25 +99,28 @@ func (h *hearing) play(p *logcheck.Plan, until time.Time) verdict {
 	return v
 }
 
-// hear adds the evidence of an instance, and returns its findings.
-func (h *hearing) hear(in *Instance) []logcheck.Finding {
-	if h.short != nil {
-		if supported, ok := h.screen.passes(in); ok {
-			for i, e := range h.evidence {
-				e.support += int(supported >> i & 1)
-			}
-			return h.short.hear(in)
+// verdicts returns what the judge says about the steps of an instance. Of existing rows, Spex checks only the rules that read totals.
+// For the other rules, the rows of the children and the instance's own row are played as if they came now.
+func (h *hearing) verdicts(seen *Instance) (live, children, own verdict) {
+	if h.screen != nil {
+		if passed, ok := h.screen.passes(seen); ok {
+			return verdict{passed: passed}, children, own
 		}
 	}
-	live := h.play(&in.Plan, in.Until)
-	// Of existing rows, Spex checks only the rules that read totals. For the other rules, the rows are played as if they came now.
-	var children, own verdict
+	in := h.read.rewritten(*seen)
+	live = h.play(&in.Plan, in.Until)
 	if len(in.Past.GetSteps()) > 0 {
 		children = h.play(rowsAsSteps(&in.Plan), time.Time{})
 	}
 	if in.Start.Adopted && h.ofBeginnings {
 		own = h.play(&logcheck.Plan{Case: eventlog.Case{ID: in.ID, Meta: in.Meta}, Start: logcheck.Start{State: in.Start.State}, After: 1}, time.Time{})
 	}
+	return live, children, own
+}
+
+// hear adds the evidence of an instance, and returns its findings.
+func (h *hearing) hear(in *Instance) []logcheck.Finding {
+	live, children, own := h.verdicts(in)
 	for i, c := range h.list {
 		e := h.evidence[i]
 		exception, unchecked := c.exception(live.findings)
@@ -132,10 +139,10 @@ func (h *hearing) hear(in *Instance) []logcheck.Finding {
 			held = len(e.waits) > before
 		case c.Require == "":
 			if held || exception != nil {
-				e.waits = c.appendWaits(e.waits, &in.Plan)
+				e.waits = c.appendWaits(e.waits, &in.Plan, h.read)
 			}
 		case c.after != "":
-			held = held && c.comesAfter(&in.Plan)
+			held = held && c.comesAfter(&in.Plan, h.read)
 		case c.totals:
 			held = held || c.isCheckedInPast(&in.Plan)
 		default:
@@ -187,15 +194,15 @@ func exceptionOf(f *logcheck.Finding) Exception {
 }
 
 // comesAfter reports whether a step that the rule checks comes after the action whose last step it reads, with the same key.
-func (c *candidate) comesAfter(p *logcheck.Plan) bool {
+func (c *candidate) comesAfter(p *logcheck.Plan, read fields) bool {
 	ready := map[string]bool{}
 	for i, st := range p.Steps {
 		action := cmp.Or(st.Action, st.To)
-		if slices.Contains(c.Actions, action) && ready[c.keyAt(p, i)] {
+		if slices.Contains(c.Actions, action) && ready[c.keyAt(p, i, read)] {
 			return true
 		}
 		if action == c.after {
-			ready[c.keyAt(p, i)] = true
+			ready[c.keyAt(p, i, read)] = true
 		}
 	}
 	return false
@@ -229,7 +236,7 @@ func (c *candidate) appendStays(waits []float64, p *logcheck.Plan, state string)
 }
 
 // appendWaits appends how long an instance waited for the steps that a deadline expects, and that came.
-func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan) []float64 {
+func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan, read fields) []float64 {
 	open := map[string]float64{}
 	if slices.Contains(c.Actions, spec.Initialisation) {
 		open[""] = seconds(p.Start.Time)
@@ -241,7 +248,7 @@ func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan) []float64 {
 		if !opens && !closes {
 			continue
 		}
-		key := c.keyAt(p, i)
+		key := c.keyAt(p, i, read)
 		at := seconds(p.EventOf(i).Time)
 		if from, is := open[key]; is && closes {
 			waits = appendWait(waits, from, at)
@@ -249,7 +256,7 @@ func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan) []float64 {
 		}
 		if _, is := open[key]; opens && !is {
 			if c.due != nil {
-				at = secondsIn(valueAt(p, i, c.due.name))
+				at = secondsIn(read.valueAt(p, i, c.due.name))
 			}
 			open[key] = at
 		}
@@ -266,20 +273,25 @@ func appendWait(waits []float64, from, until float64) []float64 {
 }
 
 // keyAt joins the values that the i-th step has for the fields of Per.
-func (c *candidate) keyAt(p *logcheck.Plan, i int) string {
+func (c *candidate) keyAt(p *logcheck.Plan, i int, read fields) string {
 	key := ""
 	for _, name := range c.Per {
-		key += valueAt(p, i, name) + "\x00"
+		key += read.valueAt(p, i, name) + "\x00"
 	}
 	return key
 }
 
-// valueAt returns a field of the i-th step, or else of the metadata.
-func valueAt(p *logcheck.Plan, i int, field string) string {
+// valueAt returns a field of the i-th step, or else of the metadata, as rules will get it.
+func (all fields) valueAt(p *logcheck.Plan, i int, field string) string {
+	value := ""
 	for name, text := range p.Data(i).All() {
 		if name == field {
-			return text
+			value = all.read(field, text)
+			break
 		}
 	}
-	return p.Meta[field]
+	if value == "" {
+		return all.read(field, p.Meta[field])
+	}
+	return value
 }

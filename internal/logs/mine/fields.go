@@ -219,14 +219,23 @@ func (all fields) cells(d rules.Data) (list cells) {
 	return list
 }
 
+// read returns a value of a field as rules will get it.
+func (all fields) read(name, text string) string {
+	if f := all[name]; f != nil {
+		return f.read(text)
+	}
+	return text
+}
+
 // rewritten returns an instance whose values are as rules will get them.
 func (all fields) rewritten(in Instance) Instance {
+	if len(all) == 0 {
+		return in
+	}
 	data := func(d rules.Data) rules.Data {
 		b := make([]byte, 0, 512)
 		for name, text := range d.All() {
-			if f := all[name]; f != nil {
-				text = f.read(text)
-			}
+			text = all.read(name, text)
 			if text != "" {
 				b = rules.AppendField(b, name, text)
 			}

@@ -86,7 +86,7 @@ func joinedSentences(parts []*candidate) string {
 			names = append(names, part.about)
 		}
 	}
-	if len(names) < len(parts) || !isSimple(parts[0]) {
+	if len(names) < len(parts) || parts[0].form != presenceForm && parts[0].form != unchangedForm {
 		return strings.Join(sentences, " ")
 	}
 	all := *parts[0]
