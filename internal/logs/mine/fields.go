@@ -206,7 +206,8 @@ func fieldsOf(instances []Instance, seen Seen) fields {
 	return all
 }
 
-func (all fields) cells(d rules.Data) (list cells) {
+func (all fields) cells(d rules.Data) cells {
+	list := make(cells, 0, d.Len())
 	for name, text := range d.All() {
 		f := all[name]
 		if f == nil {

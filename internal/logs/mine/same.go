@@ -4,6 +4,7 @@ import "slices"
 
 // sameValues finds for each field of an action where its value comes from: the metadata, or an earlier step.
 func (s *sample) sameValues(a *action) (found []*candidate) {
+	earlier := s.forerunners(a)
 	for _, f := range a.fields {
 		var chosen *candidate
 		offer := func(c *candidate) {
@@ -20,7 +21,7 @@ func (s *sample) sameValues(a *action) (found []*candidate) {
 			if key != nil && a.restates(f, key) {
 				continue
 			}
-			for _, b := range s.actions {
+			for _, b := range earlier {
 				if b.hasKey(key) && slices.Contains(b.fields, f) {
 					offer(s.sameAsLast(a, b, f, key))
 				}
@@ -31,6 +32,24 @@ func (s *sample) sameValues(a *action) (found []*candidate) {
 		}
 	}
 	return found
+}
+
+// forerunners returns the actions that come before a step with one action in enough instances for a rule.
+func (s *sample) forerunners(a *action) []*action {
+	counts := map[*action]*tally{}
+	for _, b := range s.actions {
+		counts[b] = &tally{}
+	}
+	for n, in := range a.instances {
+		comesLater := false
+		for _, st := range slices.Backward(in.steps) {
+			if comesLater {
+				counts[st.action].add(n, true)
+			}
+			comesLater = comesLater || st.action == a
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(s.actions), func(b *action) bool { return counts[b].seen < MinSupport })
 }
 
 // agreement counts how often a field has an expected value.
