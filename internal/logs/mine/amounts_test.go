@@ -80,3 +80,22 @@ func TestSumsByKindAndWithEitherSign(t *testing.T) {
 		t.Error(d.Notes)
 	}
 }
+
+// A payment sets the counter back, so that its values recur and it is no ordinal.
+func TestACounterIsNeverSummed(t *testing.T) {
+	d := mined(t, logOf(200, "failures", func(s *story) {
+		s.step("open", "active", 0, "failures", 0)
+		for range 3 {
+			for n := range s.IntN(3) {
+				s.step("fail", "", time.Hour, "failures", n+1)
+			}
+			s.step("pay", "", time.Hour, "failures", 0)
+		}
+		failures := s.IntN(3)
+		for n := range failures {
+			s.step("fail", "", time.Hour, "failures", n+1)
+		}
+		s.step("end", "ended", time.Hour, "failures", failures)
+	}))
+	has(t, everything(d), "- sum.")
+}

@@ -43,6 +43,8 @@ type field struct {
 	ordinal bool
 	// level is set if the field tells how things stand, as a balance does. Its sums mean nothing either.
 	level bool
+	// counter is set if steps count the field up. It is not summed, but unlike a level it may be a key.
+	counter bool
 }
 
 var namesThing = regexp.MustCompile(`(?i:(^|[\W_])(id|no|nr|num|number|key|code|line|seq|index|position|ref|resource))$|[a-z](Id|ID|No|Number|Key|Code)$`)
@@ -54,7 +56,7 @@ func (f *field) identifies() bool { return namesThing.MatchString(f.name) }
 func (f *field) isAmount() bool { return f.kind == numberType && !(f.whole && f.identifies()) }
 
 // addsUp reports whether sums of an amount may mean something.
-func (f *field) addsUp() bool { return !f.level && !f.ordinal }
+func (f *field) addsUp() bool { return !f.level && !f.counter && !f.ordinal }
 
 // mayBeKey reports whether the field may tell the parts of an instance apart.
 func (f *field) mayBeKey() bool {

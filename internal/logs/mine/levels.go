@@ -10,8 +10,9 @@ const fewCases = 5
 
 // movement counts what the steps of one action do to the value that a field had before them.
 type movement struct {
-	// steps counts those that found a value other than 0, and kept those of them that left it as it was.
-	steps, kept int
+	// steps counts those that found a value other than 0, and kept those of them that left it as it was. stepped counts those
+	// that raised it by 1.
+	steps, kept, stepped int
 	// by counts for each other field the steps that changed the value by just that amount. clearly leaves out the steps before
 	// which both fields were equal, since either field may then be the level.
 	by, clearly map[*field]int
@@ -23,9 +24,9 @@ func mostly(some, all int) bool { return all >= fewCases && 10*some >= 9*all }
 // isLevel reports whether a number tells how things stand, as a balance does, and not what a step has moved. That shows in steps
 // that change it by another of their amounts, or in several actions that only repeat it. One such action is not enough: a
 // capture repeats the amount of its authorisation.
-func (s *sample) isLevel(f *field) bool {
+func (s *sample) isLevel(f *field, movements map[*action]*movement) bool {
 	repeating := 0
-	for _, m := range s.movements(f) {
+	for _, m := range movements {
 		if mostly(m.kept, m.steps) {
 			repeating++
 		}
@@ -37,6 +38,16 @@ func (s *sample) isLevel(f *field) bool {
 	}
 	isEverywhere := len(s.carriers(f)) > 3 && s.namesEvents(f)
 	return (repeating > 2 || repeating == 2 && isEverywhere) && !s.isPaidInParts(f)
+}
+
+// isCounter reports whether an action raises a number by 1, as a failure does to the attempts so far.
+func isCounter(movements map[*action]*movement) bool {
+	for _, m := range movements {
+		if mostly(m.stepped, m.steps) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *sample) movements(f *field) map[*action]*movement {
@@ -65,6 +76,9 @@ func (m *movement) add(f *field, before, data cells) {
 	if change == 0 {
 		m.kept++
 		return
+	}
+	if change == numberScale {
+		m.stepped++
 	}
 	for _, c := range data {
 		if c.field == f || c.field.copied || math.Abs(c.n) != math.Abs(change) {

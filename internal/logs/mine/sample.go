@@ -127,9 +127,14 @@ func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.fields)) {
 		f := s.fields[name]
-		if len(s.carriers(f)) > 0 {
-			s.ofSteps = append(s.ofSteps, f)
-			f.level = f.isAmount() && s.isLevel(f)
+		if len(s.carriers(f)) == 0 {
+			continue
+		}
+		s.ofSteps = append(s.ofSteps, f)
+		if f.isAmount() {
+			movements := s.movements(f)
+			f.level = s.isLevel(f, movements)
+			f.counter = isCounter(movements)
 		}
 	}
 	for _, a := range s.actions {
