@@ -38,15 +38,20 @@ type expectation struct {
 	limit
 }
 
-// waits opens and closes deadlines as Spex does.
-func (e *expectation) waits() (waits []wait) {
+// waits opens and closes deadlines as Spex does. The result takes the memory of room, which may be nil.
+func (e *expectation) waits(room []wait) []wait {
+	waits := room[:0]
 	open := map[string]int{}
+	byMeta := e.opens != nil && e.opens.field != nil
 	for n, in := range e.action.instances {
+		if byMeta && !e.opens.holds(in, nil) {
+			continue
+		}
 		clear(open)
 		for i := range in.steps {
 			st := &in.steps[i]
 			closes := slices.Contains(e.expect, st.action)
-			if !closes && st.action != e.action {
+			if (!closes || len(open) == 0) && st.action != e.action {
 				continue
 			}
 			key := st.key(e.key)
@@ -126,6 +131,7 @@ func (s *sample) outcomes(a *action) (sets [][]*action) {
 // follows by a time that the step names.
 func (s *sample) deadline(a *action) (found []*candidate) {
 	sets := s.outcomes(a)
+	var waits []wait
 	soonest := func(like expectation, sets [][]*action) (chosen *expectation) {
 		for _, set := range sets {
 			if len(set) > 1 && chosen != nil && chosen.grade() == holds && len(chosen.expect) == 1 {
@@ -135,7 +141,7 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 			if e.expect = set; slices.ContainsFunc(set, func(b *action) bool { return !b.hasKey(e.key) }) {
 				continue
 			}
-			waits := e.waits()
+			waits = e.waits(waits)
 			if e.limit = s.limitOf(waits); e.beats(chosen) && (e.due == nil || e.keepsTo(waits)) {
 				chosen = &e
 			}
@@ -184,7 +190,7 @@ func (s *sample) withExits(e expectation) *expectation {
 			wider.expect = append(slices.Clip(wider.expect), b)
 		}
 	}
-	wider.limit = s.limitOf(wider.waits())
+	wider.limit = s.limitOf(wider.waits(nil))
 	if wider.grade() < e.grade() {
 		return &e
 	}
@@ -217,14 +223,17 @@ func (s *sample) conditions(a *action) (list []*condition) {
 // to be chance.
 func (s *sample) conditional(a *action, sets [][]*action) (chosen *expectation) {
 	conditions := s.conditions(a)
+	var all, some []wait
 	for _, set := range sets {
 		if len(set) > 1 || len(conditions) == 0 {
 			break
 		}
-		all := (&expectation{action: a, expect: set}).waits()
+		all = (&expectation{action: a, expect: set}).waits(all)
 		for _, opens := range conditions {
 			e := &expectation{action: a, expect: set, opens: opens}
-			if e.limit = s.limitOf(e.waits()); e.grade() != holds {
+			some = e.waits(some)
+			e.limit = s.limitOf(some)
+			if e.grade() != holds {
 				continue
 			}
 			without := brokenBy(e.seconds, all)
@@ -254,7 +263,7 @@ func (e *expectation) keepsTo(waits []wait) bool {
 	plain.due = nil
 	var ahead []float64
 	after := 0
-	for i, w := range plain.waits() {
+	for i, w := range plain.waits(nil) {
 		if ahead = append(ahead, waits[i].from-w.from); w.met && w.until >= waits[i].from {
 			after++
 		}

@@ -4,7 +4,15 @@ import "slices"
 
 // sameValues finds for each field of an action where its value comes from: the metadata, or an earlier step.
 func (s *sample) sameValues(a *action) (found []*candidate) {
-	earlier := s.forerunners(a)
+	var pairings []*pairing
+	forerunners := s.forerunners(a)
+	for _, key := range a.keysAndNone() {
+		for _, b := range forerunners {
+			if b.hasKey(key) {
+				pairings = append(pairings, &pairing{action: a, earlier: b, key: key})
+			}
+		}
+	}
 	for _, f := range a.fields {
 		var chosen *candidate
 		offer := func(c *candidate) {
@@ -21,9 +29,9 @@ func (s *sample) sameValues(a *action) (found []*candidate) {
 			if key != nil && a.restates(f, key) {
 				continue
 			}
-			for _, b := range earlier {
-				if b.hasKey(key) && slices.Contains(b.fields, f) {
-					offer(s.sameAsLast(a, b, f, key))
+			for _, p := range pairings {
+				if p.key == key && slices.Contains(p.earlier.fields, f) {
+					offer(s.sameAsLast(p, f))
 				}
 			}
 		}
@@ -93,28 +101,53 @@ func sameAsMeta(a *action, f, of *field) *candidate {
 	return c
 }
 
-// sameAsLast compares a field with that of the latest step with an action b, if there was one. A past does not say which that is.
-func (s *sample) sameAsLast(a, b *action, f, key *field) *candidate {
+// pairing pairs the steps with an action with the latest step before each that has an earlier action and the same key. A past does
+// not say which that is. All fields share the pairs, which are found only as far as a field needs them.
+type pairing struct {
+	action, earlier *action
+	key             *field
+	// pairs has an element for each of the first instances of action, and after counts whether their steps had an earlier one.
+	pairs [][]pair
+	after tally
+}
+
+type pair struct{ now, earlier cells }
+
+// pairNext adds the pairs of the next instance.
+func (p *pairing) pairNext() {
+	n := len(p.pairs)
+	in := p.action.instances[n]
+	var pairs []pair
+	last := map[string]cells{}
+	for i := range in.steps {
+		st := &in.steps[i]
+		if st.action != p.action && st.action != p.earlier {
+			continue
+		}
+		k := st.key(p.key)
+		if earlier, is := last[k]; st.action == p.action && is {
+			pairs = append(pairs, pair{st.data, earlier})
+			p.after.add(n, true)
+		} else if st.action == p.action && !in.adopted {
+			p.after.add(n, false)
+		}
+		if st.action == p.earlier {
+			last[k] = st.data
+		}
+	}
+	p.pairs = append(p.pairs, pairs)
+}
+
+// sameAsLast compares a field in the pairs of a pairing.
+func (s *sample) sameAsLast(p *pairing, f *field) *candidate {
+	a, b, key := p.action, p.earlier, p.key
 	var g agreement
-	var after tally
-	last := map[string]string{}
-	for n, in := range a.instances {
-		clear(last)
-		for i := range in.steps {
-			st := &in.steps[i]
-			if st.action != a && st.action != b {
-				continue
-			}
-			k, text := st.key(key), st.data.get(f).text
-			if earlier, is := last[k]; st.action == a && is {
-				g.add(n, text, earlier)
-				after.add(n, true)
-			} else if st.action == a && !in.adopted {
-				after.add(n, false)
-			}
-			if st.action == b {
-				last[k] = text
-			}
+	for n := range a.instances {
+		if n == len(p.pairs) {
+			p.pairNext()
+		}
+		for _, both := range p.pairs[n] {
+			g.add(n, both.now.get(f).text, both.earlier.get(f).text)
 		}
 		if g.hopeless() {
 			return nil
@@ -130,7 +163,7 @@ func (s *sample) sameAsLast(a, b *action, f, key *field) *candidate {
 	c.says = forEach(key, "the "+plain(f.name)+" of %s is that of the last "+plain(b.name)+" before it.")
 	switch {
 	case key == nil && a != b && s.needs(a.name, b.name):
-	case after.grade() == holds:
+	case p.after.grade() == holds:
 		c.Require, c.earlier = path("count", b.name)+" > 0 && "+c.Require, []string{b.name}
 	case f.level: // a step that need not happen is not where a level comes from
 		return nil

@@ -188,7 +188,7 @@ func (s *sample) add(seen *Instance, actions map[string]*action) {
 	in := &instance{
 		meta: s.fields.cells(rules.DataOf(seen.Meta)), adopted: seen.Start.Adopted, state: cmp.Or(seen.Start.State, s.initial),
 		whole: seen.Past.GetActions(), told: slices.Concat(seen.Past.GetActions(), seen.Past.GetOpeningActions()),
-		begin: seconds(seen.Start.Time), until: seconds(seen.Until),
+		begin: seconds(seen.Start.Time), until: seconds(seen.Until), steps: make([]step, 0, min(len(seen.Steps), firstSteps)),
 	}
 	take := func(to *[]step, name, state string, at float64, data rules.Data) {
 		a := actions[name]
