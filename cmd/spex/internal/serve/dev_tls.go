@@ -58,5 +58,9 @@ func (o *devOptions) printExports(a *cli.App, nodes []*server.Server) {
 	if err != nil {
 		ca = o.tls.PeerCA
 	}
-	cli.Printf(a.Stdout, "For other terminals:\n  export SPEX_ADDR=%s SPEX_CA=%s\n", nodes[0].Addr(), ca)
+	exports := "SPEX_ADDR=" + nodes[0].Addr() + " SPEX_CA=" + ca
+	if url := o.url(nodes[0]); url != "" {
+		exports += " SPEX_URL=" + url
+	}
+	cli.Printf(a.Stdout, "For other terminals:\n  export %s\n", exports)
 }
