@@ -21,18 +21,19 @@ transitions: [[cart, buy, open], [cart, reorder, open], [cart, gift, open], [car
 
 // plantedOrder has what may or may not be the cause of an unpaid shipment.
 type plantedOrder struct {
-	service, release, replica, provider, carrier, grams, opening int
+	service, release, replica, provider, carrier, grams, opening, releaseBefore int
 }
 
 // plantedCauses says, by the beginning of the difference that should be found, which orders have the cause.
 var plantedCauses = map[string]func(plantedOrder) bool{
-	"service  = s0":       func(o plantedOrder) bool { return o.service == 0 },
-	"release  = v0":       func(o plantedOrder) bool { return o.release == 0 },
-	"replica  = v1-0":     func(o plantedOrder) bool { return o.release == 1 && o.replica == 0 },
-	"meta provider = p0":  func(o plantedOrder) bool { return o.provider == 0 },
-	"data carrier = c0":   func(o plantedOrder) bool { return o.carrier == 0 },
-	"data grams >=":       func(o plantedOrder) bool { return o.grams > 8500 },
-	"step_before  = gift": func(o plantedOrder) bool { return o.opening == 2 },
+	"service  = s0":        func(o plantedOrder) bool { return o.service == 0 },
+	"release  = v0":        func(o plantedOrder) bool { return o.release == 0 },
+	"replica  = v1-0":      func(o plantedOrder) bool { return o.release == 1 && o.replica == 0 },
+	"meta provider = p0":   func(o plantedOrder) bool { return o.provider == 0 },
+	"data carrier = c0":    func(o plantedOrder) bool { return o.carrier == 0 },
+	"data grams >=":        func(o plantedOrder) bool { return o.grams > 8500 },
+	"step_before  = gift":  func(o plantedOrder) bool { return o.opening == 2 },
+	"release_before  = v0": func(o plantedOrder) bool { return o.releaseBefore == 0 },
 }
 
 // diagnosePlanted runs 300 orders. 30 of them are shipped unpaid, and 24 of these are drawn from the orders with a cause.
@@ -50,7 +51,7 @@ func diagnosePlanted(t *testing.T, seed uint64, hasCause func(plantedOrder) bool
 	must(m.ApplyYAML(ctx, "order.yaml", []byte(plantedSpec)))
 	random := rand.New(rand.NewPCG(seed, 0))
 	draw := func() plantedOrder {
-		return plantedOrder{random.IntN(4), random.IntN(4), random.IntN(3), random.IntN(9), random.IntN(5), random.IntN(10_000), random.IntN(4)}
+		return plantedOrder{random.IntN(4), random.IntN(4), random.IntN(3), random.IntN(9), random.IntN(5), random.IntN(10_000), random.IntN(4), random.IntN(4)}
 	}
 	senderOf := func(o plantedOrder) client.StepOption {
 		return client.WithSender(&client.Sender{Service: fmt.Sprint("s", o.service), Release: fmt.Sprint("v", o.release), Replica: fmt.Sprint("v", o.release, "-", o.replica)})
@@ -65,7 +66,9 @@ func diagnosePlanted(t *testing.T, seed uint64, hasCause func(plantedOrder) bool
 			meta[fmt.Sprint("noise", values)] = fmt.Sprint("n", random.IntN(values))
 		}
 		must(m.Init(ctx, "order", id, client.WithMeta(meta)))
-		must(m.Transition(ctx, id, []string{"buy", "reorder", "gift", "quote"}[o.opening], "open", senderOf(draw())))
+		opener := draw()
+		opener.release = o.releaseBefore
+		must(m.Transition(ctx, id, []string{"buy", "reorder", "gift", "quote"}[o.opening], "open", senderOf(opener)))
 		if n >= 30 {
 			must(m.Transition(ctx, id, "pay", "paid", senderOf(draw())))
 		}

@@ -58,14 +58,15 @@ export function inCommon({ problem, lines, differences }) {
 }
 
 // exampleOf shows one instance of a deviation with the steps around the offending one, and leads to the others.
-export function exampleOf(d, example, { path, query }) {
+export function exampleOf(d, example, diagnosis, { path, query }) {
   if (!example) return null;
   const section = (...content) => h('section.example', { 'data-key': 'example' }, content);
   if (example.problem) return section(h('h2', null, 'Example'), h('p.quiet', null, 'It cannot be shown now. ', name(sentence(example.problem))));
   const { affected, history, place, total, older } = example;
   const label = ['timeout', 'rule_overdue'].includes(d.kind) ? 'the time ran from here' : 'offending step';
   const marked = new Map(affected.seqs.map(seq => [seq, label]));
-  if (affected.race && !marked.has(affected.race.seq)) marked.set(affected.race.seq, 'likely race');
+  const race = diagnosis.races_are_common ? null : affected.race;
+  if (race && !marked.has(race.seq)) marked.set(race.seq, 'likely race');
   const steps = shownSteps(history.steps), at = steps.findIndex(s => s.seq === affected.step?.seq);
   const shown = at >= 0 ? steps.slice(Math.max(0, at - stepsAround), at + stepsAround + 1) : affected.step ? [affected.step] : steps.slice(-stepsAround);
   const whole = instanceLink(affected.id, affected.step?.seq);
@@ -74,7 +75,7 @@ export function exampleOf(d, example, { path, query }) {
     h('div.pager', null, h('h2', null, `Example ${place} of ${number(total)}`, h('small', null, 'the newest first')),
       h('div.choice', null, turn('‹ Newer', place - 1, place > 1), turn('Older ›', place + 1, older), h('a', { href: link(['deviations', d.id, 'instances']) }, 'All'))),
     h('p', null, h('a', { href: whole }, h('b', null, name(affected.id))), ', now in ', name(history.instance.state), ' · ', ago(affected.time), dataOf({ data: affected.meta })),
-    affected.race ? h('p.why.race', null, name(affected.race.text)) : null,
+    race ? h('p.why.race', null, name(race.text)) : null,
     historyOf(history.instance, shown, marked),
     shown.length < steps.length ? h('p', null, h('a', { href: whole }, `Show ${count(steps.length - shown.length, 'more step')}`)) : null);
 }

@@ -14,7 +14,10 @@ export async function load({ path, query }, signal) {
     api.deviations({ ...worstFirst, ids: path[1] }, signal), api.affected(path[1], { page_token: query.page }, signal),
     query.page && api.affected(path[1], { page_size: 1 }, signal),
   ]);
-  return { ...page, d: found.list[0], affected: (first || page).affected };
+  // The list is useful without the diagnosis.
+  const diagnosis = page.instances.some(a => a.race) ? await api.diagnosis(path[1], signal).catch(() => null) : null;
+  const instances = diagnosis?.races_are_common ? page.instances.map(a => ({ ...a, race: null })) : page.instances;
+  return { ...page, instances, d: found.list[0], affected: (first || page).affected };
 }
 
 // download saves the whole list, or nothing. A link could not send the token.

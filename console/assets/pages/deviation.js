@@ -148,7 +148,7 @@ export function view(data, params) {
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
-        inCommon(diagnosis), exampleOf(d, example, params)),
+        inCommon(diagnosis), exampleOf(d, example, diagnosis, params)),
       h('aside', null, d.course.length ? chart(d, found.periods) : null,
         mayDecide(caller, spec) ? decision(d, caller, learned ? version : '') : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
         d.first_time && spec ? changed(d, changes) : null),

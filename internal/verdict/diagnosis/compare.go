@@ -48,7 +48,26 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 	return list
 }
 
-func (s Study) conclusive() bool { return min(len(s.Affected), len(s.Others)) >= MinCompared }
+func (s Study) conclusive() bool { return enough(len(s.Affected), len(s.Others)) }
+
+// enough reports whether two samples are so large that chance would not explain a trait of all affected instances and no other.
+func enough(affected, others int) bool {
+	return min(affected, others) >= MinCompared && -logChoose(affected+others, affected) < math.Log(falseAlarms)
+}
+
+// compares reports whether enough instances tell something of a kind of attribute.
+func (s Study) compares(kind string) bool {
+	pooled := slices.Concat(s.Affected, s.Others)
+	return slices.ContainsFunc(attributesOf(pooled), func(a attribute) bool {
+		if a.kind != kind {
+			return false
+		}
+		lacks := trait{attribute: a, relation: absent}
+		affected, others := lacks.in(s.Affected), lacks.in(s.Others)
+		hasValues := affected.have < affected.of || others.have < others.of
+		return hasValues && enough(affected.of, others.of)
+	})
+}
 
 // clearest returns the trait that chance explains least in any stratum, if its probability is below a limit.
 func clearest(traits []trait, strata []Study, limit float64) (best trait, found bool) {

@@ -61,8 +61,4 @@ func TestAnOldReleaseIsNotBlamedForItsAge(t *testing.T) {
 	if got := NewStudy(d, of(30, "old", 10, true), all, 0, 200).Differences(); len(got) != 1 {
 		t.Errorf("after them: %v", got)
 	}
-	pay := impact.Step{Transition: model.Transition{Action: "pay"}, Stamp: provenance.Of(all[0].Sender, "", nil)}
-	if p := (Profiler{d, "pay", 100}).Profile("a", impact.Story{Steps: []impact.Step{pay}, Retention: 50}); p.Sender.GetRelease() != "" {
-		t.Errorf("its peers are pruned, and it has %v", p)
-	}
 }

@@ -56,6 +56,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	}
 	if before >= 0 {
 		profile.StepBefore = story.Steps[before].Action
+		profile.ReleaseBefore = story.Steps[before].Stamp.Release().Name()
 	}
 	if at < 0 {
 		return profile
@@ -65,14 +66,14 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	profile.Happened = st.Happened
 	profile.Data = shortened(st.Data.Map())
 	profile.Sender = st.Stamp.Sender()
-	// The correct instances of that time may be pruned, so that the releases and replicas of that time would get the blame.
-	if profile.Sender != nil && story.Retention > 0 && p.Now-st.Stored > story.Retention {
-		profile.Sender.Release, profile.Sender.Replica = "", ""
-	}
+	profile.Outlived = story.Retention > 0 && p.Now-st.Stored > story.Retention
 	if charge != nil {
 		profile.Waited = charge.Happened - st.Happened
 	}
-	profile.Race = RaceAt(p.Deviation, story, at) != nil
+	if race := RaceAt(p.Deviation, story, at); race != nil {
+		profile.Race = true
+		profile.RaceOfSameAction = slices.ContainsFunc(story.Steps, func(o impact.Step) bool { return o.Seq == race.Seq && o.Action == st.Action })
+	}
 	return profile
 }
 

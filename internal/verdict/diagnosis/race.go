@@ -49,20 +49,22 @@ func RaceAt(d *spexv1.DeviationInfo, story impact.Story, at int) *spexv1.Race {
 	return race
 }
 
-// racesExplain reports whether most affected instances have a race that says something. In a fast system with many replicas, the steps
-// of correct instances are as close. Then only the same action twice is suspicious.
-func (s Study) racesExplain() bool {
-	raced := filter(s.Affected, (*peerv1.Profile).GetRace)
-	repeated := filter(raced, func(p *peerv1.Profile) bool { return p.StepBefore == p.Action })
-	affected := fraction{len(raced), len(s.Affected)}
-	others := fraction{len(filter(s.Others, (*peerv1.Profile).GetRace)), len(s.Others)}
+// judgeRaces says whether the races of the affected instances explain a deviation, or are as common in correct instances. In a fast
+// system with many replicas, all steps are close together. The same action twice is suspicious even there, unless correct instances
+// repeat the action too.
+func (s Study) judgeRaces() (explain, common bool) {
+	affected, others := having(s.Affected, (*peerv1.Profile).GetRace), having(s.Others, (*peerv1.Profile).GetRace)
+	repeated := having(s.Affected, (*peerv1.Profile).GetRaceOfSameAction)
+	othersRepeated := having(s.Others, (*peerv1.Profile).GetRaceOfSameAction)
 	switch {
-	case 2*len(repeated) > affected.of:
-		return true
-	case 2*affected.have <= affected.of:
-		return false
+	case repeated.most() && repeated.share() > 2*othersRepeated.share():
+		return true, false
+	case affected.most() && logChance(affected, others) < math.Log(falseAlarms):
+		return true, false
 	}
-	return logChance(affected, others) < math.Log(falseAlarms)
+	asOften := others.of >= MinCompared && 2*others.share() > affected.share()
+	fewRepeat := repeated.share() <= 2*othersRepeated.share()
+	return false, affected.have > 0 && asOften && fewRepeat
 }
 
 // rivals names the two replicas or transactions of two steps. It returns "" unless they are known to differ.

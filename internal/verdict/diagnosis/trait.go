@@ -18,6 +18,8 @@ const (
 	kindMeta       = "meta"
 	kindData       = "data"
 	kindStepBefore = "step_before"
+	// A release that leaves out a step is not the release of the offending step, if another service takes that step.
+	kindReleaseBefore = "release_before"
 
 	equal   = "="
 	atLeast = ">="
@@ -41,11 +43,14 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 	case kindService:
 		value = p.Sender.GetService()
 	case kindRelease:
-		value = p.Sender.GetRelease()
+		// The first release that names itself, or a reporter that does not, may be the cause.
+		return p.Sender.GetRelease(), p.Happened != 0
 	case kindReplica:
 		value = p.Sender.GetReplica()
 	case kindStepBefore:
 		value = p.StepBefore
+	case kindReleaseBefore:
+		value = p.ReleaseBefore
 	}
 	return value, value != ""
 }
@@ -67,7 +72,7 @@ func attributesOf(profiles []*peerv1.Profile) []attribute {
 	}
 	add(kindMeta, (*peerv1.Profile).GetMeta)
 	add(kindData, (*peerv1.Profile).GetData)
-	return append(list, attribute{kind: kindStepBefore})
+	return append(list, attribute{kind: kindStepBefore}, attribute{kind: kindReleaseBefore})
 }
 
 // trait is a statement that is true of some instances.
@@ -78,7 +83,23 @@ type trait struct {
 	bound float64
 }
 
+// changesWithTime reports whether old instances differ from new instances in a trait as a matter of course. Ranges of metadata do,
+// since serial numbers and times grow.
+func (t trait) changesWithTime() bool {
+	switch t.kind {
+	case kindRelease, kindReplica, kindReleaseBefore:
+		return true
+	case kindMeta:
+		return t.relation == atLeast || t.relation == below
+	}
+	return false
+}
+
 func (t trait) holds(p *peerv1.Profile) (holds, known bool) {
+	// The correct instances of that time may be pruned, so that whatever was usual at that time would get the blame.
+	if p.Outlived && t.changesWithTime() {
+		return false, false
+	}
 	value, known := t.of(p)
 	if t.relation == equal || t.relation == absent {
 		return value == t.value, known
@@ -155,5 +176,12 @@ func (t trait) in(profiles []*peerv1.Profile) (f fraction) {
 	}
 	return f
 }
+
+// having counts the profiles that pass a test.
+func having(profiles []*peerv1.Profile, test func(*peerv1.Profile) bool) fraction {
+	return fraction{len(filter(profiles, test)), len(profiles)}
+}
+
+func (f fraction) most() bool { return 2*f.have > f.of }
 
 func (f fraction) share() float64 { return float64(f.have) / float64(max(f.of, 1)) }

@@ -20,17 +20,25 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	for _, d := range resp.Differences {
 		say("%s.", d.Text)
 	}
-	if s.racesExplain() {
+	racesExplain, racesAreCommon := s.judgeRaces()
+	resp.RacesAreCommon = racesAreCommon
+	if racesExplain {
 		say("Likely a race: in %d of %s, the step came within a second of a step from another replica or transaction.", resp.Races, wording.Count(resp.Compared, "instance"))
 	}
 	switch {
 	case len(resp.Differences) > 0:
-	case len(s.Affected) < MinCompared:
+	case s.conclusive():
+		resp.Lines = append(resp.Lines, s.nothingFound()...)
+	case len(s.Affected) < MinCompared || len(s.Affected) <= len(s.Others):
 		say("There are too few affected instances to tell what they have in common.")
-	case len(s.Others) < MinCompared:
-		say("There are too few unaffected instances to compare with.")
 	default:
-		say("Compared with %s, nothing stands out in release, replica, service, metadata, data or the step before.", wording.Count(resp.ComparedWith, "other instance"))
+		say("There are too few unaffected instances to compare with.")
+	}
+	if racesAreCommon {
+		say("Steps from different replicas or transactions are close together in correct instances too, so that is no sign of a race.")
+	}
+	if old := having(s.Affected, (*peerv1.Profile).GetOutlived); old.most() && s.conclusive() {
+		say("Most affected instances are older than prune_timeout. The correct instances of their time may be gone, so a difference may only show their age.")
 	}
 	if first := resp.FirstRelease; first.GetService() != "" {
 		say("First seen in release %s of %s.", shown(first.Release), shown(first.Service))
@@ -40,6 +48,36 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	if len(resp.Failures) > 0 {
 		say("This leaves out %s that did not respond.", wording.Count(len(resp.Failures), "shard"))
 	}
+}
+
+// nothingFound says by what the instances were compared without a result, and by what they could not be compared.
+func (s Study) nothingFound() []string {
+	var compared, lacking []string
+	for _, k := range []struct{ kind, name string }{
+		{kindRelease, "release"}, {kindReplica, "replica"}, {kindService, "service"}, {kindMeta, "metadata"}, {kindData, "data"}, {kindStepBefore, "the step before"},
+	} {
+		if s.compares(k.kind) {
+			compared = append(compared, k.name)
+		} else {
+			lacking = append(lacking, k.name)
+		}
+	}
+	var lines []string
+	if len(compared) > 0 {
+		lines = append(lines, fmt.Sprintf("Compared with %s, nothing stands out in %s.", wording.Count(len(s.Others), "other instance"), anyOf(compared)))
+	}
+	if len(lacking) > 0 {
+		lines = append(lines, fmt.Sprintf("There are too few values to compare by %s.", anyOf(lacking)))
+	}
+	return lines
+}
+
+func anyOf(names []string) string {
+	last := len(names) - 1
+	if last == 0 {
+		return names[0]
+	}
+	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
 func (s Study) difference(t trait) *spexv1.Difference {
@@ -61,6 +99,10 @@ func (t trait) predicate() string {
 		return "had only just begun"
 	case t.kind == kindStepBefore:
 		return "come after the step " + shown(t.value)
+	case t.kind == kindReleaseBefore:
+		return "come after a step of release " + shown(t.value)
+	case t.kind == kindRelease && t.relation == absent:
+		return "name no release"
 	case t.field == "":
 		return "have " + t.kind + " = " + shown(t.value)
 	case t.relation == absent:

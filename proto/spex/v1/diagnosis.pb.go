@@ -92,9 +92,11 @@ type DiagnoseResponse struct {
 	// The differences, the races and the first release in sentences. If there is no difference, a sentence says so.
 	Lines []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
 	// The shards whose instances are missing in all of this.
-	Failures      []*ShardFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failures []*ShardFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	// The steps of correct instances are as close together, so the races of the affected instances explain nothing.
+	RacesAreCommon bool `protobuf:"varint,9,opt,name=races_are_common,json=racesAreCommon,proto3" json:"races_are_common,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DiagnoseResponse) Reset() {
@@ -181,6 +183,13 @@ func (x *DiagnoseResponse) GetFailures() []*ShardFailure {
 		return x.Failures
 	}
 	return nil
+}
+
+func (x *DiagnoseResponse) GetRacesAreCommon() bool {
+	if x != nil {
+		return x.RacesAreCommon
+	}
+	return false
 }
 
 // AffectedCounts counts the instances of a deviation.
@@ -283,7 +292,7 @@ func (x *AffectedCounts) GetText() string {
 // Difference is something that the affected instances have more often than others.
 type Difference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "service", "release", "replica", "meta", "data" or "step_before".
+	// "service", "release", "replica", "meta", "data", "step_before" or "release_before".
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// For "meta" and "data": the name of the field.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
@@ -712,7 +721,7 @@ const file_spex_v1_diagnosis_proto_rawDesc = "" +
 	"\x17spex/v1/diagnosis.proto\x12\aspex.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19spex/types/v1/types.proto\x1a\x12spex/v1/spex.proto\"?\n" +
 	"\x0fDiagnoseRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xda\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x84\x03\n" +
 	"\x10DiagnoseResponse\x123\n" +
 	"\baffected\x18\x01 \x01(\v2\x17.spex.v1.AffectedCountsR\baffected\x12:\n" +
 	"\rfirst_release\x18\x02 \x01(\v2\x15.spex.types.v1.SenderR\ffirstRelease\x125\n" +
@@ -721,7 +730,8 @@ const file_spex_v1_diagnosis_proto_rawDesc = "" +
 	"\rcompared_with\x18\x05 \x01(\rR\fcomparedWith\x12\x14\n" +
 	"\x05races\x18\x06 \x01(\rR\x05races\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x121\n" +
-	"\bfailures\x18\b \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xd4\x01\n" +
+	"\bfailures\x18\b \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12(\n" +
+	"\x10races_are_common\x18\t \x01(\bR\x0eracesAreCommon\"\xd4\x01\n" +
 	"\x0eAffectedCounts\x12\x1c\n" +
 	"\tinstances\x18\x01 \x01(\x04R\tinstances\x12\x19\n" +
 	"\bat_least\x18\x02 \x01(\bR\aatLeast\x12\x16\n" +

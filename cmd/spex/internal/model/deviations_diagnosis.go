@@ -44,7 +44,7 @@ type affectedCountsJSON struct {
 
 // differenceJSON is something that the affected instances have more often than others.
 type differenceJSON struct {
-	Kind          string  `json:"kind"`            // `service`, `release`, `replica`, `meta`, `data` or `step_before`
+	Kind          string  `json:"kind"`            // `service`, `release`, `replica`, `meta`, `data`, `step_before` or `release_before`
 	Field         string  `json:"field"`           // for `meta` and `data`: the name of the field
 	Relation      string  `json:"relation"`        // `=`, `>=`, `<` or `absent`
 	Value         string  `json:"value"`           // what they have

@@ -801,8 +801,14 @@ type Profile struct {
 	Meta     map[string]string `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Data     map[string]string `protobuf:"bytes,7,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The action of the step before. Empty if there is none to compare.
-	StepBefore    string `protobuf:"bytes,8,opt,name=step_before,json=stepBefore,proto3" json:"step_before,omitempty"`
-	Race          bool   `protobuf:"varint,9,opt,name=race,proto3" json:"race,omitempty"`
+	StepBefore string `protobuf:"bytes,8,opt,name=step_before,json=stepBefore,proto3" json:"step_before,omitempty"`
+	// Whether the step has a likely race, and whether the other step of that race has the same action.
+	Race             bool `protobuf:"varint,9,opt,name=race,proto3" json:"race,omitempty"`
+	RaceOfSameAction bool `protobuf:"varint,10,opt,name=race_of_same_action,json=raceOfSameAction,proto3" json:"race_of_same_action,omitempty"`
+	// The release of the step before.
+	ReleaseBefore string `protobuf:"bytes,11,opt,name=release_before,json=releaseBefore,proto3" json:"release_before,omitempty"`
+	// The step is older than the retention of the instance, so the correct instances of its time may be pruned.
+	Outlived      bool `protobuf:"varint,12,opt,name=outlived,proto3" json:"outlived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -896,6 +902,27 @@ func (x *Profile) GetStepBefore() string {
 func (x *Profile) GetRace() bool {
 	if x != nil {
 		return x.Race
+	}
+	return false
+}
+
+func (x *Profile) GetRaceOfSameAction() bool {
+	if x != nil {
+		return x.RaceOfSameAction
+	}
+	return false
+}
+
+func (x *Profile) GetReleaseBefore() string {
+	if x != nil {
+		return x.ReleaseBefore
+	}
+	return ""
+}
+
+func (x *Profile) GetOutlived() bool {
+	if x != nil {
+		return x.Outlived
 	}
 	return false
 }
@@ -3590,7 +3617,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\x04R\x05count\x12#\n" +
 	"\rcounted_since\x18\x06 \x01(\x03R\fcountedSince\x121\n" +
 	"\bprofiles\x18\a \x03(\v2\x15.spex.peer.v1.ProfileR\bprofiles\x12\x12\n" +
-	"\x04more\x18\b \x01(\bR\x04more\"\xb1\x03\n" +
+	"\x04more\x18\b \x01(\bR\x04more\"\xa3\x04\n" +
 	"\aProfile\x12\x1a\n" +
 	"\baffected\x18\x01 \x01(\bR\baffected\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +
@@ -3601,7 +3628,11 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x04data\x18\a \x03(\v2\x1f.spex.peer.v1.Profile.DataEntryR\x04data\x12\x1f\n" +
 	"\vstep_before\x18\b \x01(\tR\n" +
 	"stepBefore\x12\x12\n" +
-	"\x04race\x18\t \x01(\bR\x04race\x1a7\n" +
+	"\x04race\x18\t \x01(\bR\x04race\x12-\n" +
+	"\x13race_of_same_action\x18\n" +
+	" \x01(\bR\x10raceOfSameAction\x12%\n" +
+	"\x0erelease_before\x18\v \x01(\tR\rreleaseBefore\x12\x1a\n" +
+	"\boutlived\x18\f \x01(\bR\boutlived\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
