@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/spec"
@@ -16,7 +17,7 @@ const maxValueBytes = 64
 
 // ReadAllFields reads every column without a role, as it is written: one with the prefix "case:", and in XES an attribute of the trace,
 // into Case.Meta, and the others into Event.Data. That may have more fields than a step can, and long values are cut. Call it before
-// Cases, in place of Declare.
+// Cases, in place of Declare, and pass each Event.Data through Named.
 func (l *Log) ReadAllFields() {
 	l.allFields = true
 	if s, ok := l.src.(*xesSource); ok {
@@ -40,6 +41,11 @@ func (l *Log) ReadAllFields() {
 		default:
 			metaBytes += size
 			l.src.wantMeta(Meta{Key: name, Column: column})
+		}
+	}
+	if _, isTable := l.src.(*tableSource); isTable {
+		for _, m := range l.opts.Data {
+			l.numbered = append(l.numbered, m.Name())
 		}
 	}
 }
@@ -76,15 +82,37 @@ func cutValue(text string) string {
 	return strings.ToValidUTF8(text[:maxValueBytes], "")
 }
 
-// allData is data for ReadAllFields, which has sorted the columns.
+// allData is data for ReadAllFields, which has sorted the columns. One character with the number of a column stands for its name,
+// since the names would take most of the memory of a wide log.
 func (l *Log) allData(line int, cell func(i int) string) (rules.Data, error) {
 	b := make([]byte, 0, 256)
-	for i, m := range l.opts.Data {
+	for i := range l.opts.Data {
 		if text := clean(cell(i)); text != "" {
-			b = rules.AppendField(b, m.Name(), cutValue(text))
+			b = rules.AppendField(b, string(rune(i)), cutValue(text))
 		}
 	}
 	return rules.Data(b), l.spend(len(b), line)
+}
+
+// FieldName returns the name that a key in the data of an event stands for. The two differ only after ReadAllFields.
+func (l *Log) FieldName(key string) string {
+	if l.numbered == nil {
+		return key
+	}
+	i, _ := utf8.DecodeRuneInString(key)
+	return l.numbered[i]
+}
+
+// Named returns the data of an event with FieldName in place of each key. It is safe for concurrent use.
+func (l *Log) Named(d rules.Data) rules.Data {
+	if l.numbered == nil {
+		return d
+	}
+	b := make([]byte, 0, 1024)
+	for key, text := range d.All() {
+		b = rules.AppendField(b, l.FieldName(key), text)
+	}
+	return rules.Data(b)
 }
 
 // takeOther keeps an attribute that nobody wanted by name.

@@ -217,7 +217,9 @@ type Log struct {
 	texts map[string]Field
 	// allFields is set by ReadAllFields.
 	allFields bool
-	span      span
+	// numbered has the names of the fields that allData writes as numbers.
+	numbered []string
+	span     span
 }
 
 // source reads one format. run yields cases until yield returns false or there are no

@@ -90,7 +90,7 @@ func (s *tableSource) dataOf(event uint32) rules.Data {
 	}
 	var kept []byte
 	for name, text := range data.All() {
-		if !isPlaceholder(text) || !slices.Contains(s.emptied, name) {
+		if !isPlaceholder(text) || !slices.Contains(s.emptied, s.log.FieldName(name)) {
 			kept = rules.AppendField(kept, name, text)
 		}
 	}

@@ -27,7 +27,7 @@ func valuesOf(t *testing.T, text string, fields ...Field) (out string) {
 		}
 		out += fmt.Sprint(c.Meta)
 		for _, e := range c.Events {
-			out += fmt.Sprint(e.Data.Map())
+			out += fmt.Sprint(l.Named(e.Data).Map())
 		}
 	}
 	return strings.ReplaceAll(out, "map", "") + strings.Join(l.Notes(), "\n")

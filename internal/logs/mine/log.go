@@ -33,7 +33,7 @@ type LogOptions struct {
 
 // FromLog discovers a specification in a log that has not been read yet.
 func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, error) {
-	var kept keptCases
+	kept := keptCases{log: log}
 	traffic := &Traffic{Uses: map[spec.Transition]Use{}}
 	cases := traffic.count(log.Cases())
 	if o.Rules {
@@ -115,6 +115,8 @@ type keptCases struct {
 	// copied has the columns that are the same in all events of a case. They are its metadata too.
 	copied []string
 	widths widths
+	// log knows the names of the fields in the data of kept events.
+	log *eventlog.Log
 }
 
 type keptCase struct {
@@ -170,6 +172,18 @@ func (k *keptCases) keep(ctx context.Context, cases iter.Seq2[eventlog.Case, err
 				return
 			}
 		}
+		k.nameWidths()
+	}
+}
+
+// nameWidths replaces the keys of the events' data by the names of their fields.
+func (k *keptCases) nameWidths() {
+	for activity, byKey := range k.widths {
+		byName := map[string]int{}
+		for key, size := range byKey {
+			byName[k.log.FieldName(key)] = size
+		}
+		k.widths[activity] = byName
 	}
 }
 
@@ -178,7 +192,7 @@ func (k *keptCases) at(i int) eventlog.Case {
 	c := eventlog.Case{ID: kept.id, Begin: kept.begin, Meta: kept.meta.Map(), Events: make([]eventlog.Event, len(kept.events))}
 	for i, e := range kept.events {
 		c.Events[i] = eventlog.Event{
-			Case: c.ID, Activity: k.names[e.activity], State: k.names[e.state], From: k.names[e.from], Line: int(e.line), Data: e.data,
+			Case: c.ID, Activity: k.names[e.activity], State: k.names[e.state], From: k.names[e.from], Line: int(e.line), Data: k.log.Named(e.data),
 			Time: time.Unix(e.seconds+zeroSeconds, int64(e.nanos)).UTC(),
 		}
 	}
@@ -240,7 +254,7 @@ func (k *keptCases) findCopied() {
 		} else if several++; several > sampleInstances {
 			break
 		}
-		first := c.events[0].data.Map()
+		first := k.log.Named(c.events[0].data).Map()
 		if same == nil {
 			if same = maps.Clone(first); same == nil {
 				return
@@ -250,7 +264,7 @@ func (k *keptCases) findCopied() {
 			delete(same, name)
 		}
 		for _, e := range c.events {
-			values := e.data.Map()
+			values := k.log.Named(e.data).Map()
 			maps.DeleteFunc(same, func(name, _ string) bool { return values[name] == "" || values[name] != first[name] })
 		}
 		if len(same) == 0 {
