@@ -11,7 +11,7 @@ import (
 )
 
 // The summary shows so many specifications and rules, and its lists have about so many characters. The report has the rest.
-const shownSpecs, shownRules, listWidth = 5, 4, 52
+const shownSpecs, shownRules, listWidth = 5, 4, 72
 
 // draw writes the summary, which fits on one screen.
 func (s attachJSON) draw(w io.Writer, p cli.Painter) {
