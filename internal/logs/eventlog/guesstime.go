@@ -120,7 +120,8 @@ func (s *tableSource) guessTimes(rows [][]string, taken []int) (date, clock int,
 	if date < 0 || !hasDays(rows, date) {
 		return date, -1, candidates
 	}
-	if clock = s.onlyClock(withClocks); clock >= 0 {
+	clock = s.onlyClock(withClocks)
+	if clock >= 0 {
 		return date, clock, nil
 	}
 	if finer := slices.DeleteFunc(withDates, func(at int) bool { return !s.refines(rows, at, date) }); len(finer) == 1 && len(withClocks) == 0 {

@@ -308,7 +308,8 @@ func (s *screen) addStep(t spec.Transition, at time.Time, data rules.Data) bool 
 	hasPlainTime := at.After(plainFrom) && at.Before(plainUntil)
 	needsNoTime := at.IsZero() && !s.needsTimes
 	goesBack := step > 0 && s.steps[step].time.less(s.steps[step-1].time)
-	if !allowed || goesBack || !(hasPlainTime || needsNoTime) {
+	timeFits := (hasPlainTime || needsNoTime) && !goesBack
+	if !allowed || !timeFits {
 		return false
 	}
 	for _, c := range s.columns {

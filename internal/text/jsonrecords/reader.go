@@ -166,7 +166,8 @@ func (r *Reader) explain(rec Record, err error) *Error {
 		return bad
 	}
 	text := string(r.record)
-	if bad.Hides = strings.Count(text, `}{"`) + strings.Count(text, `} {"`); bad.Hides > 0 {
+	bad.Hides = strings.Count(text, `}{"`) + strings.Count(text, `} {"`)
+	if bad.Hides > 0 {
 		bad.Err = fmt.Errorf("%w; the objects that follow in its line cannot be read either: at least %d", err, bad.Hides)
 	} else if !rec.Prefixed && HasUnknownPrefix(text) {
 		bad.Err = fmt.Errorf("%w; %s", err, HintPrefix)
