@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -191,8 +192,9 @@ func start(t *testing.T, backend transport.Backend, opts transport.APIOptions, c
 // startInMemory is start for a synctest bubble. A connection holds 4 KiB that its peer has not read.
 func startInMemory(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
-	l := bufconn.Listen(4 << 10)
-	return startOn(t, l, "http://localhost", l.Dial, backend, opts, cfg)
+	l := memnet.NewPipes(4 << 10)
+	dial := func() (net.Conn, error) { return l.Dial(t.Context()) }
+	return startOn(t, l, "http://localhost", dial, backend, opts, cfg)
 }
 
 func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, error), backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {

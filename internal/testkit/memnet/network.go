@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
-
-	"google.golang.org/grpc/test/bufconn"
 )
 
 // buffer is how many bytes can be under way in one direction of a connection.
@@ -29,7 +27,7 @@ func New() *Network {
 }
 
 type listener struct {
-	*bufconn.Listener
+	*Pipes
 	net     *Network
 	address *net.TCPAddr
 }
@@ -50,7 +48,7 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	if port == 0 {
 		port = n.newPortLocked()
 	}
-	l := &listener{bufconn.Listen(buffer), n, &net.TCPAddr{IP: ip, Port: port}}
+	l := &listener{NewPipes(buffer), n, &net.TCPAddr{IP: ip, Port: port}}
 	if n.listeners[l.address.String()] != nil {
 		return nil, fmt.Errorf("listen on %s: %w", l.address, syscall.EADDRINUSE)
 	}
@@ -73,7 +71,7 @@ func (l *listener) Close() error {
 	if l.net.listeners[l.address.String()] == l {
 		delete(l.net.listeners, l.address.String())
 	}
-	return l.Listener.Close()
+	return l.Pipes.Close()
 }
 
 // Dial connects to a listener. If there is none, the connection is refused, as on a machine
@@ -85,5 +83,5 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if l == nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, syscall.ECONNREFUSED)
 	}
-	return l.DialContext(ctx)
+	return l.Dial(ctx)
 }
