@@ -231,3 +231,26 @@ func TestAFalseAlarmTellsABeginningFromAnAdoption(t *testing.T) {
 	s.says("spec amend --accept 'begin in old'", cli.ExitOK, "+ begins in old")
 	s.steps("init order c --state old")
 }
+
+func TestAFalseAlarmKeepsTheConditionsThatHeld(t *testing.T) {
+	s := newAlarms(t, startServer(t), `transitions: [[new, charge, new]]
+data: {amount: number, card: text}
+rules:
+  - name: joined
+    action: charge
+    require: has(data.card) && data.amount > 0 && sum.charge.amount + data.amount <= 100
+`)
+	s.steps("init order gone; !gone charge --data amount=5")
+	s.says("instance delete gone", cli.ExitOK)
+	command := s.advice()
+	s.says(command, cli.ExitFailed, "nothing is changed", "which condition")
+
+	s.steps("init order a; !a charge --data amount=60")
+	s.says(command, cli.ExitOK, "no longer requires has(data.card);")
+	s.says(command, cli.ExitOK, "unchanged")
+	s.steps("a charge --data amount=30; !a charge --data amount=0")
+	s.says(command, cli.ExitOK, "no longer requires data.amount > 0;")
+	s.says(command, cli.ExitOK, "unchanged")
+	s.steps("a charge --data amount=0; !a charge --data amount=11")
+	s.says(command, cli.ExitOK, `rule "joined" is switched off`)
+}

@@ -97,6 +97,22 @@ func (d *Draft) DropRule(i int, comment string) error {
 	return d.change(edits, &want, fmt.Sprintf("rule %q is switched off", d.Spec.Rules[i].Name))
 }
 
+// NarrowRule leaves only the expression kept to the rule at a position of Spec.Rules. The expression dropped becomes a comment.
+func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
+	_, rule, err := d.ruleNodes(i)
+	if err != nil {
+		return err
+	}
+	edits, err := d.doc.setField(rule, "require", d.doc.name(kept), fmt.Sprintf("%s (switched off: %s)", comment, dropped))
+	if err != nil {
+		return err
+	}
+	want := *d.Spec
+	want.Rules = slices.Clone(want.Rules)
+	want.Rules[i].Require = kept
+	return d.change(edits, &want, fmt.Sprintf("rule %q no longer requires %s; its other conditions stay", want.Rules[i].Name, dropped))
+}
+
 // SetWithin sets the time limit of the rule at a position of Spec.Rules.
 func (d *Draft) SetWithin(i int, limit time.Duration, comment string) error {
 	_, rule, err := d.ruleNodes(i)

@@ -202,3 +202,26 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 	}
 	return list
 }
+
+// FalseFor reports whether a condition is false if its operands have the first values of a finding, and returns the other values.
+// fits is false if there are too few values, or one is of another type.
+func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, rest []string, fits bool) {
+	code := load(condition).code
+	for i, in := range code {
+		if in.operands > 0 || in.Op == "const" {
+			continue
+		}
+		if len(values) == 0 {
+			return false, nil, false
+		}
+		v, valid := parse(in.Type, values[0])
+		if values[0] == unknownOperand {
+			v = value{unknown: &cause{reason: missing}}
+		} else if !valid {
+			return false, nil, false
+		}
+		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{v}}
+		values = values[1:]
+	}
+	return evaluate(code, nil, nil, nil) == truth(false), values, true
+}

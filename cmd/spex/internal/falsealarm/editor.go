@@ -22,7 +22,8 @@ import (
 type Editor struct {
 	Client *client.Client
 	Draft  *amend.Draft
-	// Version is the version that the draft began as, and Now the cluster's time.
+	// Base is what the draft began as, Version the version of that, and Now the cluster's time.
+	Base    *spec.Specification
 	Version uint64
 	Now     time.Time
 	// Within replaces time limits; 0 means none. If it is nil, the waits of the instances decide.
@@ -48,7 +49,7 @@ func (e *Editor) Accept(ctx context.Context, d *spexv1.DeviationInfo, comment st
 	case kind == triage.RuleOverdue:
 		return e.raiseDeadline(ctx, d, rule, comment)
 	}
-	return e.Draft.DropRule(rule, comment)
+	return e.dropConditions(ctx, d, rule, comment)
 }
 
 // allowStep allows a step, and those that are listed under it since they began in the unknown state that it led to.

@@ -52,7 +52,7 @@ below the working directory. The file must mean the same as the newest version.
   a forbidden step   becomes a transition, as do the forbidden steps that it led to. A step
                      without an action gets one that is named after its target state
   a beginning        becomes a further state in which instances may begin
-  a broken rule      becomes a comment
+  a broken rule      becomes a comment. Of conditions that && joins, those that held stay
   a time limit       is raised to twice the longest wait, or to --within. The waits are those
                      of about 200 late instances at most. --within none removes the limit
 

@@ -155,7 +155,7 @@ func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
 	if err != nil {
 		return err
 	}
-	editor := falsealarm.Editor{Client: r.client, Draft: draft, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
+	editor := falsealarm.Editor{Client: r.client, Draft: draft, Base: old, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
 	for _, d := range r.deviations {
 		if err := editor.Accept(ctx, d, r.comment(d, editor.Now)); err != nil {
 			return fmt.Errorf("%s cannot take %s, so nothing is changed: %w", file, d.GetId(), err)

@@ -1,0 +1,52 @@
+package compile
+
+import (
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/spec"
+)
+
+// Conditions returns the parts of a valid expression that && joins outside of all brackets, as they are written. Any other expression
+// is one condition.
+func Conditions(expression string) (list []string) {
+	bare := quotedText.ReplaceAllStringFunc(expression, func(text string) string { return strings.Repeat("_", len(text)) })
+	depth, begin := 0, 0
+	for i, c := range bare {
+		switch {
+		case c == '/', c == '|' && depth == 0: // a comment may hide anything, and || binds less than &&
+			return []string{expression}
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case depth == 0 && strings.HasPrefix(bare[i:], "&&"):
+			list = append(list, strings.TrimSpace(expression[begin:i]))
+			begin = i + len("&&")
+		}
+	}
+	return append(list, strings.TrimSpace(expression[begin:]))
+}
+
+// FalseConditions returns the Conditions of an expression of s that are false for the values of a finding. It returns nil if the values
+// cannot be those of this expression.
+func FalseConditions(s *spec.Specification, expression string, values []string) (list []string) {
+	for _, condition := range Conditions(expression) {
+		c := compiler{fields: s.Data, actions: s.Actions()}
+		if c.compile("require", condition, boolean, "") != nil {
+			return nil
+		}
+		isFalse, rest, fits := rules.FalseFor(c.code, values)
+		if !fits {
+			return nil
+		}
+		if isFalse {
+			list = append(list, condition)
+		}
+		values = rest
+	}
+	if len(values) > 0 {
+		return nil
+	}
+	return list
+}
