@@ -3,6 +3,7 @@ package eventlog
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,8 +24,17 @@ var (
 	zoneColumns = words("timezone timezonename timezoneid tz tzid tzname utcoffset gmtoffset tzoffset timezoneoffset zeitzone fuseauhoraire zonahoraria")
 	// likelyZones has the most usual meaning of short names that several countries use, in hours east of Greenwich.
 	likelyZones = map[string]int{"PST": -8, "PDT": -7, "MST": -7, "MDT": -6, "CST": -6, "CDT": -5, "EST": -5, "EDT": -4, "AKST": -9, "AKDT": -8, "HST": -10, "BST": 1}
-	// spokenZones has names that Rails gives to zones. Most of its other names are cities.
-	spokenZones = map[string]string{"Eastern Time": "New_York", "Central Time": "Chicago", "Mountain Time": "Denver", "Pacific Time": "Los_Angeles"}
+	// seasonWords matches the end of a zone's name in words, as Windows and Rails write it.
+	seasonWords = regexp.MustCompile(`( Standard| Daylight| Summer)? Time( \(US & Canada\))?$`)
+	// spokenZones has a city for common names of Windows and Rails, without their seasonWords. Most other names of Rails are cities.
+	spokenZones = map[string]string{
+		"Eastern": "New_York", "Central": "Chicago", "Mountain": "Denver", "Pacific": "Los_Angeles", "US Mountain": "Phoenix",
+		"Atlantic": "Halifax", "Alaskan": "Anchorage", "Hawaiian": "Honolulu", "E. South America": "Sao_Paulo", "SA Pacific": "Bogota",
+		"GMT": "London", "W. Europe": "Berlin", "Romance": "Paris", "Central Europe": "Budapest", "Central European": "Warsaw",
+		"FLE": "Helsinki", "GTB": "Athens", "Turkey": "Istanbul", "Russian": "Moscow", "Israel": "Jerusalem", "Arabian": "Dubai",
+		"South Africa": "Johannesburg", "India": "Kolkata", "SE Asia": "Bangkok", "China": "Shanghai", "Korea": "Seoul",
+		"AUS Eastern": "Sydney", "E. Australia": "Brisbane", "W. Australia": "Perth", "New Zealand": "Auckland",
+	}
 )
 
 // findZones finds the column of zones, if the times need one. rows are the first events.
@@ -128,7 +138,8 @@ func (s *tableSource) readZone(text string, line int) uint16 {
 		s.log.notes.say("%s: %s was read as UTC%+d; %s", name, text, hours, advice)
 		return uint16(zoneBase + 60*hours)
 	}
-	city := cmp.Or(spokenZones[strings.TrimSuffix(text, " (US & Canada)")], strings.ReplaceAll(text, " ", "_"))
+	place := seasonWords.ReplaceAllString(text, "")
+	city := cmp.Or(spokenZones[place], strings.ReplaceAll(place, " ", "_"))
 	for _, region := range []string{"America/", "Europe/", "Asia/", "Australia/", "Africa/", "Pacific/"} {
 		if zone := namedZones.number(region + city); zone != 0 {
 			return zone
