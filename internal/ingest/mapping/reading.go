@@ -94,16 +94,23 @@ func (r *reading) field(x *expression, text string, isNumber bool) (value string
 	if err != nil {
 		r.warn(x, "%s. Until then, rules that read such values are unchecked", asKeys.Replace(err.Error()))
 	}
+	if eventlog.IsPlaceholder(value) { // only the whole column could tell what it means, and a stream has no end
+		r.warn(x, "%q is read as a text: if it stands for an empty value, write '%[2]s == %[1]q ? null : %[2]s'", value, x.String())
+	}
 	return value, value != "" || reader.IsText()
 }
 
 // plain returns a number that names something without an exponent or a fraction of 0, unless the specification or an instance has the name as it is.
 func (r *reading) plain(x *expression, number string) string {
 	plain := eventlog.PlainNumber(number)
+	isID := x.key == "id" || x.key == "parent"
+	if isID {
+		plain = eventlog.NumberID(number)
+	}
 	if x.key == "id" && strings.ContainsAny(plain, "eE") {
 		r.warn(x, "the number %s may have lost digits, so it names an instance as it is written: write long ids as text", number)
 	}
-	if r.Stored != nil && (x.key == "id" || x.key == "parent") {
+	if r.Stored != nil && isID {
 		plain = cmp.Or(r.Stored(eventlog.FormerIDs(number)), plain)
 	}
 	switch {

@@ -32,7 +32,7 @@ func (s *tableSource) findFields() {
 			if isText {
 				names = append(names, at[i])
 			}
-			if l.allFields || isText && !slices.ContainsFunc(text.Literals, isPlaceholder) {
+			if l.allFields || isText && !slices.ContainsFunc(text.Literals, IsPlaceholder) {
 				s.texts = append(s.texts, textColumn{field: m.Name(), at: at[i]})
 			}
 		}

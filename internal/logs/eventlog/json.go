@@ -50,8 +50,8 @@ type jsonTable struct {
 	own map[string]bool
 	// packed is the field that has the events as text, or nil.
 	packed *jsonrecords.Path
-	// naming has the columns whose numbers are names.
-	naming []int
+	// naming has the columns whose numbers are names, and ids those whose numbers name a case.
+	naming, ids []int
 	// withNumbers has the columns in which a number had three decimals.
 	withNumbers map[int]bool
 }
@@ -272,7 +272,9 @@ func (t *jsonTable) cellsOf(record jsonrecords.Value, cells []string) []string {
 			value = cmp.Or(record.Get(dotted(string(path))), value)
 		}
 		if cells[at] = value.Text(); value.Kind() == jsonrecords.Number {
-			if slices.Contains(t.naming, at) {
+			if slices.Contains(t.ids, at) {
+				cells[at] = NumberID(cells[at])
+			} else if slices.Contains(t.naming, at) {
 				cells[at] = PlainNumber(cells[at])
 			}
 			cells[at] = sheetNumber(cells[at])

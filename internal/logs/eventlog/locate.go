@@ -36,7 +36,7 @@ func (s *tableSource) locate() error {
 	if err != nil {
 		return err
 	}
-	s.readAsNames(append([]int{sequenceAt}, s.caseColumns...)...)
+	s.readAsNames(sequenceAt)
 	s.nullIsName = !s.hasNullValues(rows)
 	s.headerKey, s.headerActivity = s.key(s.header), s.activity(s.header)
 	rows = slices.DeleteFunc(rows, func(row []string) bool {

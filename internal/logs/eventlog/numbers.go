@@ -32,7 +32,7 @@ func wholeDigits(text string) string {
 	return text
 }
 
-// PlainNumber returns a number of JSON as it names a case, a state or a key: 1001 for 1001.00 and for 1.001e+03. A long number whose
+// PlainNumber returns a number of JSON as it names a state or a key: 1001 for 1001.00 and for 1.001e+03. A long number whose
 // exponent hides digits stays as it is, since it may stand for several.
 func PlainNumber(text string) string {
 	plain := wholeDigits(text)
@@ -47,10 +47,20 @@ func PlainNumber(text string) string {
 	return plain
 }
 
+// NumberID returns a number of JSON as it names an instance. Unlike PlainNumber, it gives 1.5 for 1.50: a rule may compare a field
+// with the text "1.50", but no rule reads an id.
+func NumberID(text string) string {
+	plain := PlainNumber(text)
+	if strings.Contains(plain, ".") && !strings.ContainsAny(plain, "eE") {
+		return strings.TrimRight(plain, "0")
+	}
+	return plain
+}
+
 // FormerIDs returns the ids under which releases up to 7fc1694 may have stored the instance that a number of JSON names. The first is
-// the id that they gave to this spelling. The list is empty if there is only PlainNumber.
+// the id that they gave to this spelling. The list is empty if there is only NumberID.
 func FormerIDs(number string) []string {
-	plain := PlainNumber(number)
+	plain := NumberID(number)
 	// A program that writes the shorter form gives only round numbers an exponent.
 	isRound := strings.HasSuffix(plain, "00000") && len(plain) <= exactDigits
 	if plain == number && !isRound {
@@ -68,12 +78,13 @@ func FormerIDs(number string) []string {
 	return ids
 }
 
-// readAsNames makes the numbers in some columns of JSON the same however they are written.
+// readAsNames makes the numbers in some columns of JSON, and in those of the case, the same however they are written.
 func (s *tableSource) readAsNames(columns ...int) {
 	if s.json == nil {
 		return
 	}
 	s.json.naming = append(s.json.naming, columns...)
+	s.json.ids = s.caseColumns
 	for _, r := range s.sample {
 		clear(r.cells)
 		s.json.cellsOf(r.json, r.cells)

@@ -7,9 +7,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// isPlaceholder reports whether a value is what some programs write into an empty cell. In a field that is no text, a placeholder is
+// IsPlaceholder reports whether a value is what some programs write into an empty cell. In a field that is no text, a placeholder is
 // always missing. In a text, NA may also be North America, so its column decides.
-func isPlaceholder(value string) bool {
+func IsPlaceholder(value string) bool {
 	switch value {
 	case "NA", "N/A", "n/a", "n.a.", "None", ".":
 		return true
@@ -43,7 +43,7 @@ func (c *textColumn) see(row []string, e *tableEvent) {
 	value := clean(raw(row, c.at))
 	c.hasEmpty = value == ""
 	has := withValue
-	if isPlaceholder(value) {
+	if IsPlaceholder(value) {
 		has = withPlaceholder
 		c.placeholders.add(value, int(e.line))
 	}
@@ -90,7 +90,7 @@ func (s *tableSource) dataOf(event uint32) rules.Data {
 	}
 	var kept []byte
 	for name, text := range data.All() {
-		if !isPlaceholder(text) || !slices.Contains(s.emptied, s.log.FieldName(name)) {
+		if !IsPlaceholder(text) || !slices.Contains(s.emptied, s.log.FieldName(name)) {
 			kept = rules.AppendField(kept, name, text)
 		}
 	}

@@ -40,7 +40,7 @@ func (c *tableCase) addMeta(record []string, at []int) (stored int) {
 			continue
 		}
 		values := &c.more().meta
-		if isPlaceholder(value) {
+		if IsPlaceholder(value) {
 			values = &c.extra.placeholders
 		}
 		if *values == nil {

@@ -88,7 +88,7 @@ func (r *FieldReader) Read(text string, isNumber bool) (string, error) {
 		return text, nil
 	}
 	text = clean(text)
-	if text == "" || isPlaceholder(text) || strings.EqualFold(text, "nan") {
+	if text == "" || IsPlaceholder(text) || strings.EqualFold(text, "nan") {
 		return "", nil
 	}
 	switch r.kind {
@@ -137,7 +137,7 @@ func (r *FieldReader) duration(text string) string {
 // MayMean reports whether a text may be read as a value, which is "" for a missing one. Releases up to 5a22e39 stored such texts as
 // they were written.
 func MayMean(kind typesv1.DataType, text, value string) bool {
-	if value == "" && isPlaceholder(text) {
+	if value == "" && IsPlaceholder(text) {
 		return true
 	}
 	if kind == typesv1.DataType_DATA_TYPE_TEXT && value == PlainNumber(text) {
