@@ -53,6 +53,15 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 			cmd.Remove, resp.Released = append(cmd.Remove, w), append(resp.Released, w.GetSpec())
 		}
 	}
+	if keepsAccounts && len(cmd.Set) == 0 {
+		counts, err := accounts.OfEndedSource(ctx, n.catalog.machine, req)
+		if err != nil {
+			return nil, err
+		}
+		if err := n.storeCounts(ctx, counts); err != nil {
+			return nil, err
+		}
+	}
 	if len(cmd.Set)+len(cmd.Remove) == 0 {
 		return resp, nil
 	}

@@ -123,6 +123,9 @@ func TestZonesInRows(t *testing.T) {
 		{"Creation Date,TimeZone", "2015-03-29 01:00:00,CET", "2015-03-29 04:30:00,CEST"}, // Adyen
 		{"Date,Time,Time Zone", "2015-03-29,01:00:00,Paris", "2015-03-29,04:30:00,Paris"}, // Square
 		{"Date,Time,Time Zone", "2015-03-08,01:00:00,Central Time (US & Canada)", "2015-03-08,04:30:00,Central Time (US & Canada)"},
+		{"time,TimeZoneId", "2015-03-29 01:00,W. Europe Standard Time", "2015-03-29 04:30,W. Europe Standard Time"}, // Windows
+		{"time,TimeZoneId", "2015-06-01 08:00,GMT Standard Time", "2015-06-01 15:00,India Standard Time"},
+		{"time,timezone", "2015-03-08 01:00,Pacific Standard Time", "2015-03-08 04:30,Pacific Daylight Time"},
 		{"time,zone", "29/03/2015 01:00,Europe/Rome", "29/03/2015 04:30,Europe/Rome"},
 		{"time,utc_offset", "2015-03-29 01:00,+01:00", "2015-03-29 04:30,+02:00"},
 		{"time,event.timezone", "2015-03-29 01:00,+01:00", "2015-03-29 04:30,+02:00"}, // Elastic Common Schema
@@ -341,7 +344,7 @@ func TestIdenticalLines(t *testing.T) {
 func TestNumbersAsIDs(t *testing.T) {
 	s := hireSession(t, "")
 	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
-	for plain, written := range map[string]string{"3000000": "3e+06", "40000000": "4E7", "51": "51.00", "6100001": "6.100001e6"} {
+	for plain, written := range map[string]string{"3000000": "3e+06", "40000000": "4E7", "51": "51.00", "5.5": "5.50", "6100001": "6.100001e6"} {
 		s.write("log", fmt.Sprintf(`{"case":%s,"action":"charge","time":1.4e+09}
 {"case":%s,"action":"return","time":1400000001}`, written, plain))
 		s.says("log check log hire.yaml", 0, "1 of 1 case")
@@ -361,6 +364,13 @@ func TestNumbersAsIDs(t *testing.T) {
 		s.says(command, 0)
 		s.says("instance get "+written, 0, "credit", "back")
 		s.says("instance list", 0, "!"+plain)
+	}
+	for written, command := range map[string]string{"7.10": "ingest m.yaml", "8.10": "replay log --spec hire --continue"} {
+		s.write("log", fmt.Sprintf(`{"case":%q,"action":"charge","time":1400000000}`, written))
+		s.says(command, 0)
+		s.write("log", fmt.Sprintf(`{"case":%s,"action":"return","time":1400000001}`, written))
+		s.says(command, 0)
+		s.says("instance get "+written, 0, "charge", "back")
 	}
 }
 
@@ -393,4 +403,44 @@ func TestMessagesNameTheCause(t *testing.T) {
 		s.says("log check log hire.mmd", 1, "is one action")
 		s.says("spec lint hire.mmd", 0, "is one action")
 	}
+}
+
+func TestIngestAsksWhetherAPlaceholderIsEmpty(t *testing.T) {
+	s := hireSession(t, "data: {card: text}\nrules: [{name: with-card, action: charge, require: has(data.card)}]\n")
+	const advice = `'e.card == "NA" ? null : e.card'`
+	s.write("log", `{"id":"a","card":"NA"}`+"\n")
+	writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: e.card}`)
+	s.says("ingest m.yaml --fail-on-deviation", 0, strings.ReplaceAll(advice, `"`, `\"`))
+
+	s.write("log", `{"id":"b","card":"NA"}`+"\n"+`{"id":"c","card":"visa"}`+"\n")
+	writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+advice+`}`)
+	s.says("ingest m.yaml --fail-on-deviation", 1, "!is read as a text")
+	s.says("instance get b", 0, "with-card")
+	s.says("instance get c", 0, "!with-card")
+}
+
+func TestTheClusterRemembersARival(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	s.write("log", `case,action,timestamp,occurred
+a,charge,2015-06-02T00:00:00Z,2015-06-01T08:00:00Z
+a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
+`)
+	const replay, gate = "replay log --spec hire", "deviations --fail-on-unchecked"
+	s.says(replay+" --prefix chosen --timestamp timestamp", 0)
+	s.says(gate, 0)
+	for range 2 {
+		s.says(replay, 0)
+		s.says(gate, 1, "1 case with a guessed column", `--timestamp "occurred"`, "!lost records")
+	}
+	s.says("deviations --fail-on-deviation", 0)
+	s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0)
+	s.says(gate, 0)
+
+	s.says(replay+" --prefix next", 0)
+	s.write("other", "case,action,timestamp\nb,charge,2015-06-02T00:00:00Z\n")
+	s.says("replay other --spec hire --timestamp timestamp", 0)
+	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: cases kept the times", "1 case kept the times")
+	s.says(gate, 1, "1 case with a guessed column")
+	s.says(replay+" --prefix right --timestamp occurred", 0)
+	s.says(gate, 0, `"in-time" is overdue`, "!guessed column")
 }

@@ -35,6 +35,11 @@ func TestAMemoIsForTheWritersOfItsSpecifications(t *testing.T) {
 		if resp, err := node.ListMemos(limited, &spexv1.ListMemosRequest{Namespace: "default", Source: "shop"}); err != nil || len(resp.GetMemos()) > 0 {
 			t.Errorf("the writer of one specification reads %v, %v", resp, err)
 		}
+		foreign := &spexv1.SourceRecords{Counts: []*spexv1.RecordCount{{Spec: "invoice", Reason: "rival_column", Count: 1}}}
+		_, err = node.SetWatermark(limited, &spexv1.SetWatermarkRequest{Namespace: "default", Source: "shop", Records: foreign})
+		if refusal, ok := errors.AsType[*fsm.Error](err); !ok || refusal.Reason != typesv1.Reason_REASON_PERMISSION_DENIED {
+			t.Errorf("the writer of one specification counts records of another: %v", err)
+		}
 		for _, specs := range [][]string{{"order"}, nil} {
 			if _, err := cl.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: "shop", Specs: specs}); err != nil {
 				t.Fatal(err)

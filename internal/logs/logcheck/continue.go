@@ -33,6 +33,16 @@ func timeOf(s *spexv1.Step) time.Time {
 	return s.GetEventTime().AsTime()
 }
 
+// HasOtherTimes reports whether a step of a plan is stored with another event time.
+func (h History) HasOtherTimes(p *Plan) bool {
+	for i := range p.Steps {
+		if stored := h.At(p.Seq(i)); stored != nil && nanos(p.EventOf(i).Time) != nanos(timeOf(stored)) {
+			return true
+		}
+	}
+	return false
+}
+
 // Continue returns the plan of a case whose instance exists. The case may repeat stored steps, all of them or those from some time on,
 // and may go on after the last one. Of several places that fit, it gets the one at which it repeats most. ok is false if none
 // fits: the case has an event that belongs before the last stored step, and is none of them.

@@ -88,6 +88,9 @@ func (r *Reading) question(as role, rival *eventlog.Rival) string {
 	return fmt.Sprintf("The column %q could be the %s, and gives another result. Spex has used %s: confirm that, or give %s.", rival.Column, as, chosen, other)
 }
 
+// ReadsTimes reports whether the results of the specification depend on when events happened.
+func (r *Reading) ReadsTimes() bool { return r.readsTimes }
+
 // readsTimes reports whether a rule or a timeout depends on when events happened.
 func readsTimes(def *typesv1.Specification) bool {
 	isTime := func(in *typesv1.Instruction) bool { return in.GetOp() == "time" || in.GetOp() == "last_time" }

@@ -1,11 +1,14 @@
 package accounts
 
 import (
+	"context"
 	"slices"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -29,6 +32,24 @@ func OfSource(catalog *fsm.Catalog, req *spexv1.SetWatermarkRequest, cmd *statev
 	return counts
 }
 
+// OfEndedSource returns the counts of a request that sets no watermark, as that of a replay. Each count names its specification.
+func OfEndedSource(ctx context.Context, catalog *fsm.Catalog, req *spexv1.SetWatermarkRequest) (counts []*statev1.CountedRecords, err error) {
+	var specs []string
+	for _, r := range req.GetRecords().GetCounts() {
+		specs = append(specs, r.GetSpec())
+	}
+	slices.Sort(specs)
+	for _, name := range slices.Compact(specs) {
+		if !callctx.LimitsFrom(ctx).Allow(req.GetNamespace(), name) {
+			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a count for the specification %q needs the role writer for it", name)
+		}
+		if _, refused := catalog.VersionForNew(req.GetNamespace(), name, 0); refused == "" {
+			counts = append(counts, ofRecords(req, name)...)
+		}
+	}
+	return counts, nil
+}
+
 // ofRecords returns the counts that the request of a source has for one of its specifications.
 func ofRecords(req *spexv1.SetWatermarkRequest, spec string) (counts []*statev1.CountedRecords) {
 	add := func(c *statev1.CountedRecords) {
@@ -39,7 +60,7 @@ func ofRecords(req *spexv1.SetWatermarkRequest, spec string) (counts []*statev1.
 		add(&statev1.CountedRecords{Run: &statev1.RunCount{Run: req.GetRun()}, ReadAgain: inputs})
 	}
 	for _, r := range req.GetRecords().GetCounts() {
-		if r.GetSpec() != "" && r.GetSpec() != spec {
+		if r.GetCount() == 0 || r.GetSpec() != "" && r.GetSpec() != spec {
 			continue
 		}
 		outcome, input := ledger.OfRecords(r.GetReason()), r.GetInput()

@@ -45,6 +45,8 @@ const (
 	Incomplete
 	Edited
 	UnknownValue
+	// RivalColumn counts the cases of a log whose result another column would change, so no account has it.
+	RivalColumn
 )
 
 // Judged, and the outcomes that are ignored on purpose.
@@ -66,7 +68,7 @@ var outcomeNames = map[Outcome]string{
 	OrderUnknown: "order_unknown", TooLate: "too_late", DataDiffers: "data_differs", Held: "held", LostStep: "lost", NoEarlierState: "no_earlier_state", Gap: "gap",
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
-	Unmatched: "unmatched", Dropped: "dropped",
+	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.
@@ -88,7 +90,7 @@ func (o Outcome) String() string {
 
 // OfRecords returns the outcome for the reason that a source gives.
 func OfRecords(reason string) Outcome {
-	for _, o := range []Outcome{Unmatched, BadRecord, RefusedRecord, Incomplete, Edited, UnknownValue} {
+	for _, o := range []Outcome{Unmatched, BadRecord, RefusedRecord, Incomplete, Edited, UnknownValue, RivalColumn} {
 		if o.String() == reason {
 			return o
 		}

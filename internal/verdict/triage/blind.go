@@ -20,7 +20,7 @@ const (
 	RuleUnchecked  = "rule_unchecked"
 	RuleNeverRan   = "rule_never_ran"
 	RuleCannotFail = "rule_cannot_fail"
-	RivalColumn    = "rival_column" // only in the check of a log
+	RivalColumn    = "rival_column" // in the check of a log; after a replay, it is a reason of SourceLost
 	SourceBehind   = "source_behind"
 	SourceLost     = "source_lost"
 	ImpossibleTime = "impossible_time"

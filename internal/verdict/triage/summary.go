@@ -170,6 +170,9 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = "a source not read" + since(of[kind]...)
 		case SourceLost:
 			clause = "a source has lost records"
+			if !slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn }) {
+				clause = "another column would change the result of a replay"
+			}
 		case ImpossibleTime:
 			clause = wording.Count(count, "impossible time")
 		case Due:

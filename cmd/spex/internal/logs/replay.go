@@ -139,6 +139,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		}
 		r := newReplayer(c, a.Namespace(), f.spec, definition, f.concurrency)
 		r.continues, r.findings.version = f.continues, version
+		r.doubts.prefix = f.log.Prefix
 		if r.reading, err = f.reading(cmd, definition, log); err != nil {
 			return err
 		}
@@ -158,6 +159,10 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		runErr := asUsage(r.run(ctx, r.reading.Cases()))
 		if selects := []string{"where", "from", "to", "skip-cases", "max-cases"}; runErr == nil && f.continues && !slices.ContainsFunc(selects, cmd.Flags().Changed) {
 			runErr = r.expireOthers(ctx, f.log.Prefix)
+		}
+		if runErr == nil {
+			chosen := slices.ContainsFunc([]string{"timestamp", "activity", "state", "from-state"}, cmd.Flags().Changed)
+			runErr = r.doubts.store(ctx, c, f.spec, chosen)
 		}
 		bar.Stop()
 		logfile.PrintNotes(a, log)
@@ -216,6 +221,8 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		return cli.AnswerNo("%s not judged yet: run the command again, or with another --prefix if the results are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
 	case f.gates.Unchecked && len(r.doubts.rivalled) > 0:
 		return cli.AnswerNo("not everything was checked: another column would change the result")
+	case f.gates.Unchecked && r.reading.ReadsTimes() && r.doubts.retimed.Load() > 0:
+		return cli.AnswerNo("not everything was checked: cases kept the times of an earlier replay")
 	case f.gates.Any() && r.unjudged > 0:
 		return cli.AnswerNo("%s", older)
 	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:

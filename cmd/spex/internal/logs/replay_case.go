@@ -35,7 +35,9 @@ type caseRun struct {
 	recorded int
 	// later is set if the case could go on after the steps of an earlier replay.
 	later bool
-	tally tally
+	// retimed is set if an earlier replay has stored steps of the case with other times, which stay.
+	retimed bool
+	tally   tally
 }
 
 // tally counts the recorded steps of a case.
@@ -123,6 +125,9 @@ func (r *replayer) examine(ctx context.Context, c *caseRun) error {
 	}
 	if c.later {
 		r.shifted.Add(1)
+	}
+	if c.retimed {
+		r.doubts.retimed.Add(1)
 	}
 	if err := r.doubts.add(c); err != nil {
 		return err

@@ -85,6 +85,7 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 			if ok && inUse && wasAdopted {
 				c.Plan, c.incarnation, c.state, err = plan, in.GetIncarnation(), in.GetState(), nil
 			}
+			c.retimed = history.HasOtherTimes(&c.Plan)
 		}
 	}
 	c.begun = err == nil

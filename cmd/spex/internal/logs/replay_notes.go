@@ -1,27 +1,49 @@
 package logs
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // doubtCount counts the cases whose result depends on how the log is read, which the cluster cannot know. It is safe for concurrent use.
 type doubtCount struct {
+	// prefix begins the id of each case.
+	prefix string
+	// input is a checksum of the names and lengths of all cases. It identifies the log, whichever columns are read.
+	input atomic.Uint64
+	// retimed counts the cases that keep the times of an earlier replay.
+	retimed atomic.Int64
+
 	mu    sync.Mutex // guards the fields below
 	judge *logcheck.Judge
 	// tied counts the cases with a deviation that depends on the order of equal times.
 	tied int64
 	// rivalled counts the cases that another column would change, by the sentence that names it.
 	rivalled map[string]int64
+	// rivalledCases counts each of these cases once.
+	rivalledCases uint64
 }
 
 // add looks at a case that was recorded.
 func (d *doubtCount) add(c *caseRun) (err error) {
+	d.input.Add(xxhash.Sum64String(strings.TrimPrefix(c.Case.ID, d.prefix)) ^ uint64(len(c.Events)))
 	isTied := func(e eventlog.Event) bool { return e.Tied }
 	mayBeTied := c.tally.forbidden > 0 && c.After == 1 && slices.ContainsFunc(c.Events, isTied)
 	if !mayBeTied && len(c.Rivals) == 0 {
@@ -39,10 +61,38 @@ func (d *doubtCount) add(c *caseRun) (err error) {
 	if mayBeTied && res.Tied() {
 		d.tied++
 	}
+	isRivalled := false
 	for _, f := range res.Findings {
 		if f.Kind == logcheck.Rivalled {
 			d.rivalled[f.Reason]++
+			isRivalled = true
 		}
+	}
+	if isRivalled {
+		d.rivalledCases++
+	}
+	return nil
+}
+
+// store adds the cases that another column would change to the cluster's list of what was not checked. If there are none, and the
+// user has chosen columns, it clears what earlier replays of the log have added. Call it after the run.
+func (d *doubtCount) store(ctx context.Context, c *client.Client, specName string, chosen bool) error {
+	count := &spexv1.RecordCount{Spec: specName, Reason: ledger.RivalColumn.String(), Input: d.input.Load(), Count: d.rivalledCases}
+	records := &spexv1.SourceRecords{Counts: []*spexv1.RecordCount{count}}
+	req := &spexv1.SetWatermarkRequest{Source: "spex-replay", Records: records}
+	switch {
+	case d.rivalledCases > 0:
+		question := slices.Sorted(maps.Keys(d.rivalled))[0]
+		count.Detail = provenance.Clean(question, api.MaxSourceReasonBytes)
+		req.Run = xxhash.Sum64String(d.prefix) // a replay that is repeated counts once
+	case chosen && d.retimed.Load() == 0:
+		records.ReadAgain = []uint64{count.Input}
+	default:
+		return nil
+	}
+	_, err := c.SetWatermark(ctx, req)
+	if err != nil && !errors.Is(err, client.ErrFeatureLevel) { // an older cluster has no such list
+		return fmt.Errorf("update the list of what was not checked: %w", err)
 	}
 	return nil
 }
@@ -90,5 +140,8 @@ func (r *replayer) noteCases(a *cli.App) {
 	}
 	if n := r.shifted.Load(); n > 0 {
 		a.Warnf("nothing was stored for %s with the steps of an earlier replay at later times: if these are new events, give --continue", cli.Plural(n, "case"))
+	}
+	if n := r.doubts.retimed.Load(); n > 0 {
+		a.Warnf("%s kept the times of an earlier replay, which differ from those of this log: to check these times, replay with another --prefix", cli.Plural(n, "case"))
 	}
 }
