@@ -254,3 +254,14 @@ rules:
 	s.steps("a charge --data amount=0; !a charge --data amount=11")
 	s.says(command, cli.ExitOK, `rule "joined" is switched off`)
 }
+
+func TestAFalseAlarmIsOfTheNewestFindingAndItsVersion(t *testing.T) {
+	const first = "data.fee > 0 && data.tax > 0"
+	s := newAlarms(t, startServer(t), "transitions: [[new, charge, new]]\ndata: {fee: number, tax: number}\nrules: [{name: r, action: charge, require: "+first+"}]\n")
+	s.steps("init order a; !a charge --data fee=0 --data tax=1; !a charge --data fee=1 --data tax=0")
+	command := s.advice()
+	s.write("specs/order.yaml", strings.Replace(s.file(), first, "data.tax > 0 && data.fee > 0 && data.fee < 9", 1))
+	s.says("spec apply specs/order.yaml", cli.ExitOK)
+	s.says(command, cli.ExitOK, "no longer requires data.tax > 0;")
+	s.steps("a charge --data fee=1 --data tax=0; !a charge --data fee=0 --data tax=1")
+}

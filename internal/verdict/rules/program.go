@@ -215,9 +215,12 @@ func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, 
 			return false, nil, false
 		}
 		v, valid := parse(in.Type, values[0])
-		if values[0] == unknownOperand {
+		switch {
+		case values[0] == unknownOperand:
 			v = value{unknown: &cause{reason: missing}}
-		} else if !valid {
+		case len(values[0]) >= maxQuoted && strings.HasSuffix(values[0], "…"):
+			v = value{unknown: &cause{reason: unseen}}
+		case !valid:
 			return false, nil, false
 		}
 		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{v}}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -16,23 +16,13 @@ import (
 // dropConditions switches off what a deviation has refuted of the rule at a position. A mined rule may join unrelated conditions, so
 // those that held stay.
 func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i int, comment string) error {
-	refuted, findings, err := e.refutedBy(ctx, d)
+	refuted, err := e.refutedBy(ctx, d)
 	if err != nil {
 		return err
 	}
-	conditions := compile.Conditions(e.Draft.Spec.Rules[i].Require)
-	if len(refuted) == 0 {
-		amendedSince := d.GetSpecVersion() != e.Version && (findings > 0 || d.GetState() == triage.Fixed)
-		switch {
-		case amendedSince:
-			return nil
-		case len(conditions) > 1:
-			return fmt.Errorf("no stored step shows which condition of rule %q was false: change the rule by hand", d.GetRule())
-		}
-		refuted = conditions
-	}
+	rule := e.Draft.Spec.Rules[i]
 	var kept, dropped []string
-	for _, condition := range conditions {
+	for _, condition := range compile.Conditions(rule.Require) {
 		if slices.Contains(refuted, condition) {
 			dropped = append(dropped, condition)
 		} else {
@@ -40,27 +30,53 @@ func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i 
 		}
 	}
 	switch {
+	case len(refuted) == 0:
+		return fmt.Errorf("the cluster no longer shows which condition of rule %q was false: change the rule by hand, or accept its next finding", rule.Name)
 	case len(dropped) == 0:
+		gone := fmt.Sprintf("rule %q has changed, and no longer has the condition that was false: %s", rule.Name, strings.Join(refuted, " && "))
+		e.Draft.Warnings = append(e.Draft.Warnings, gone)
 		return nil
 	case len(kept) == 0:
 		return e.Draft.DropRule(i, comment)
 	}
+	if rule.Description != "" {
+		e.Draft.Warnings = append(e.Draft.Warnings, fmt.Sprintf("check whether the description of rule %q is still true", rule.Name))
+	}
 	return e.Draft.NarrowRule(i, strings.Join(kept, " && "), strings.Join(dropped, " && "), comment)
 }
 
-// refutedBy returns the conditions of Base that are false in the findings of a deviation, and how many findings it has read.
-func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) (refuted []string, findings int, err error) {
-	rule := e.Base.Rules[slices.IndexFunc(e.Base.Rules, func(r spec.Rule) bool { return r.Name == d.GetRule() })]
-	err = e.readHistories(ctx, instancesOf(d), func(history []*spexv1.Step) {
+// refutedBy returns the conditions that were false in the newest finding of a deviation, or nil if the cluster cannot tell. That is the
+// finding which the list shows. Earlier findings may be real bugs, and may belong to other versions of the rule.
+func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) ([]string, error) {
+	m, version, err := e.Client.GetSpecification(ctx, d.GetSpec(), d.GetSpecVersion())
+	if err != nil || version != d.GetSpecVersion() { // the findings of a retired version have the version 0
+		return nil, err
+	}
+	judged, err := spec.FromProto(m)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(judged.Rules, func(r spec.Rule) bool { return r.Name == d.GetRule() })
+	if at < 0 {
+		return nil, nil
+	}
+	expression := judged.Rules[at].Require
+	if conditions := compile.Conditions(expression); len(conditions) == 1 {
+		return conditions, nil
+	}
+	if d.GetLastInstance() == "" {
+		return nil, nil
+	}
+	var newest *client.Finding
+	err = e.readHistories(ctx, []string{d.GetLastInstance()}, func(history []*spexv1.Step) {
 		for _, step := range history {
 			for _, f := range step.GetFindings() {
-				belongs := f.GetKind() == rules.Broken && f.GetRule() == rule.Name && f.GetExistingRows() == d.GetExistingRows()
-				if belongs && !f.GetWithdrawn() {
-					findings++
-					refuted = append(refuted, compile.FalseConditions(e.Base, rule.Require, f.GetValues())...)
+				belongs := f.GetKind() == rules.Broken && f.GetRule() == d.GetRule() && f.GetExistingRows() == d.GetExistingRows()
+				if belongs && !f.GetWithdrawn() && f.GetSeq() >= newest.GetSeq() {
+					newest = f
 				}
 			}
 		}
 	})
-	return refuted, findings, err
+	return compile.FalseConditions(judged, expression, newest.GetValues()), err
 }

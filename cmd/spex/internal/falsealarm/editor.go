@@ -22,8 +22,7 @@ import (
 type Editor struct {
 	Client *client.Client
 	Draft  *amend.Draft
-	// Base is what the draft began as, Version the version of that, and Now the cluster's time.
-	Base    *spec.Specification
+	// Version is the version that the draft began as, and Now the cluster's time.
 	Version uint64
 	Now     time.Time
 	// Within replaces time limits; 0 means none. If it is nil, the waits of the instances decide.

@@ -155,7 +155,7 @@ func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
 	if err != nil {
 		return err
 	}
-	editor := falsealarm.Editor{Client: r.client, Draft: draft, Base: old, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
+	editor := falsealarm.Editor{Client: r.client, Draft: draft, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
 	for _, d := range r.deviations {
 		if err := editor.Accept(ctx, d, r.comment(d, editor.Now)); err != nil {
 			return fmt.Errorf("%s cannot take %s, so nothing is changed: %w", file, d.GetId(), err)
@@ -218,7 +218,7 @@ func (r *falseAlarm) finish(ctx context.Context) error {
 	}
 	r.out.Moved = moved.GetMoved()
 	if n := moved.GetUnchecked(); n > 0 {
-		r.warnf("a changed rule may be unchecked for %s, whose earlier steps Spex lacks", cli.Plural(n, "instance"))
+		r.warnf("a changed rule may be unchecked for %s, whose earlier steps Spex lacks; for rows of a database, 'spex ingest --read-again' brings them back", cli.Plural(n, "instance"))
 	}
 	if n := moved.GetOverdue(); n > 0 {
 		r.warnf("a new time limit has passed already for %s", cli.Plural(n, "instance"))

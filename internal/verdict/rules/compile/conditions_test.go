@@ -22,6 +22,7 @@ func TestFalseConditions(t *testing.T) {
 		{`time < data.at && state in ["b"]`, "2015-01-02T00:00:00Z; 2015-01-01T00:00:00Z; b", "time < data.at"},
 		{"data.n > 0 && data.n < 9", "0", ""},
 		{"data.n > 0", "0; 0", ""},
+		{`data.s == "` + strings.Repeat("x", 99) + `" && data.n > 0`, strings.Repeat("x", 80) + "…; 0", "data.n > 0"},
 		{"data.n > 0", "card", ""},
 	} {
 		if got := strings.Join(FalseConditions(s, c.expression, strings.Split(c.values, "; ")), "; "); got != c.want {
