@@ -144,6 +144,9 @@ func TestZonesInRows(t *testing.T) {
 	s.write("log", "case,action,time,tz\na,charge,2015-06-01 08:00,UTC\na,return,2015-06-01 14:00,IST\n")
 	s.says(check, 1, "a zone is not known")
 	s.says(check+"--zone-column tz --time-zone Asia/Kolkata", 0)
+	s.write("log", "case,action,time,tz\nb,charge,2015-06-01 08:00,UTC\na,charge,2015-06-01 08:00,Nepal Time\na,return,2015-06-01 09:00,UTC\n")
+	s.says(check, 1, "NOT CHECKED", `"Nepal Time"`, "1 of 2 cases")
+	s.says("replay log --spec hire --fail-on-unchecked", 1, "1 case not checked", `"Nepal Time"`)
 
 	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
 	for _, zone := range []string{".000 Europe/Rome", " Europe/Oslo", "[Europe/Paris]"} { // Trino, BigQuery, Temporal in JavaScript
@@ -437,10 +440,24 @@ a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
 	s.says(gate, 0)
 
 	s.says(replay+" --prefix next", 0)
+	s.says(replay+" --prefix next --timestamp none", 0)
 	s.write("other", "case,action,timestamp\nb,charge,2015-06-02T00:00:00Z\n")
 	s.says("replay other --spec hire --timestamp timestamp", 0)
 	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: cases kept the times", "1 case kept the times")
 	s.says(gate, 1, "1 case with a guessed column")
 	s.says(replay+" --prefix right --timestamp occurred", 0)
 	s.says(gate, 0, `"in-time" is overdue`, "!guessed column")
+}
+
+func TestARivalAcrossTwoExports(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	const head, replay = "case,action,timestamp,occurred\n", "replay log --spec hire --continue"
+	s.write("log", head+"a,charge,2015-06-01T13:00:00Z,2015-06-01T08:00:00Z\n")
+	s.says(replay, 0)
+	s.write("log", head+`a,return,2015-06-01T13:10:00Z,2015-06-01T12:00:00Z
+b,charge,2015-06-01T13:20:00Z,2015-06-01T12:10:00Z
+b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
+`)
+	s.says(replay+" --fail-on-unchecked", 1, "1 case not checked", "may give another result")
+	s.says(replay+" --fail-on-unchecked --timestamp timestamp", 0)
 }

@@ -63,6 +63,8 @@ type Case struct {
 	Rivals []RivalValues
 	// FormerIDs has the ids under which an earlier release may have stored the case; see the function FormerIDs.
 	FormerIDs []string
+	// ZoneDoubt is a sentence for the user if an event of the case has a zone that is not known, and no option says what it means.
+	ZoneDoubt string
 }
 
 // Begin is how a case began: the event with the activity spec.Initialisation. Case.Events

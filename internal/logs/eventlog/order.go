@@ -205,7 +205,7 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			}
 		}
 	}
-	out := Case{ID: c.id, FormerIDs: more.formerIDs, Rivals: s.kept.valuesOf(n, order), Begin: more.begin, Meta: meta, Events: make([]Event, len(order))}
+	out := Case{ID: c.id, FormerIDs: more.formerIDs, ZoneDoubt: s.zones.doubtOf(order), Rivals: s.kept.valuesOf(n, order), Begin: more.begin, Meta: meta, Events: make([]Event, len(order))}
 	for i, at := range order {
 		e := s.events.at(at)
 		if i > 0 && e.activity == s.events.at(order[i-1]).activity {

@@ -15,6 +15,9 @@ type zoneColumn struct {
 	known map[string]uint16
 	// ofEvents has the zone of each event, if fields may have times.
 	ofEvents pages[uint16]
+	// doubt is Case.ZoneDoubt. Once it is set, guessed says for each event whether its zone is not known.
+	doubt   string
+	guessed []bool
 }
 
 // maxZoneTexts bounds the distinct texts in a column of zones.
@@ -123,7 +126,25 @@ func (s *tableSource) takeZone(r record) error {
 	if len(s.fields) > 0 {
 		z.ofEvents.set(s.events.n, zone)
 	}
+	isUnknown := zone == 0 && text != "" && text != s.header[z.at]
+	if isUnknown && z.doubt == "" && s.log.opts.TimeZone == nil {
+		z.doubt = fmt.Sprintf("The column %q has zones that Spex does not know, such as %.60q. Spex has used UTC: write names such as Europe/Berlin, "+
+			"or give --zone-column %[1]q --time-zone ZONE.", s.header[z.at], text)
+	}
+	if z.doubt != "" {
+		event := int(s.events.n)
+		z.guessed = append(z.guessed, make([]bool, event+1-len(z.guessed))...)
+		z.guessed[event] = isUnknown
+	}
 	return nil
+}
+
+// doubtOf returns Case.ZoneDoubt for the events of a case. z may be nil.
+func (z *zoneColumn) doubtOf(events []uint32) string {
+	if z == nil || z.doubt == "" || !slices.ContainsFunc(events, func(event uint32) bool { return z.guessed[event] }) {
+		return ""
+	}
+	return z.doubt
 }
 
 // readZone returns the zone that a cell names, or 0.

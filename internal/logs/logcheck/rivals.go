@@ -70,8 +70,8 @@ func (r *Reading) roleOfStates(cases []eventlog.Case, n int) role {
 	return ""
 }
 
-// question names both options for a role.
-func (r *Reading) question(as role, rival *eventlog.Rival) string {
+// question names both options for a role. effect says what the rival does to the result.
+func (r *Reading) question(as role, rival *eventlog.Rival, effect string) string {
 	_, state, old := r.Columns()
 	options := func(flag, column string) (string, string) {
 		return fmt.Sprintf("%s %q", flag, column), fmt.Sprintf("%s %q", flag, rival.Column)
@@ -85,7 +85,7 @@ func (r *Reading) question(as role, rival *eventlog.Rival) string {
 	case as == asState:
 		chosen, other = options("--state", state)
 	}
-	return fmt.Sprintf("The column %q could be the %s, and gives another result. Spex has used %s: confirm that, or give %s.", rival.Column, as, chosen, other)
+	return fmt.Sprintf("The column %q could be the %s, and %s another result. Spex has used %s: confirm that, or give %s.", rival.Column, as, effect, chosen, other)
 }
 
 // ReadsTimes reports whether the results of the specification depend on when events happened.
@@ -131,8 +131,22 @@ func (r *Reading) withRival(c eventlog.Case, v eventlog.RivalValues, as role) (o
 	return other, differs && r.readsTimes
 }
 
-// checkRivals returns a finding for each rival with which a case has other deviations than were found.
+// RivalsOfAPart names each rival that reads the later part of a case differently. Nobody knows what a rival had in an earlier export,
+// so the case cannot be judged with it.
+func (r *Reading) RivalsOfAPart(c eventlog.Case) (questions []string) {
+	for i, v := range c.Rivals {
+		if _, differs := r.withRival(c, v, r.roles[i]); differs {
+			questions = append(questions, r.question(r.roles[i], v.Rival, "may give"))
+		}
+	}
+	return questions
+}
+
+// checkRivals returns a finding for each rival with which a case has other deviations than were found, and for a guessed zone.
 func (j *Judge) checkRivals(c eventlog.Case, end time.Time, found []Finding) (doubts []Finding) {
+	if c.ZoneDoubt != "" && j.reading.readsTimes && len(c.Events) > 0 {
+		doubts = append(doubts, Finding{Case: c.ID, Line: c.Events[0].Line, Time: c.Events[0].Time, Kind: Rivalled, Reason: c.ZoneDoubt})
+	}
 	for i, v := range c.Rivals {
 		as := j.reading.roles[i]
 		other, differs := j.reading.withRival(c, v, as)
@@ -148,7 +162,7 @@ func (j *Judge) checkRivals(c eventlog.Case, end time.Time, found []Finding) (do
 		second := Judge{reading: &reading, timed: j.timed}
 		f, changed := firstDifference(found, second.check(j.spare, other, otherEnd).Findings)
 		if changed {
-			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Rival)})
+			doubts = append(doubts, Finding{Case: c.ID, Line: f.Line, Time: f.Time, Step: f.Step, Kind: Rivalled, Reason: j.reading.question(as, v.Rival, "gives")})
 		}
 	}
 	return doubts

@@ -90,7 +90,7 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.Incomplete.String():     {"read %s only in part", "record", ""},
 	ledger.Edited.String():         {"seen %s to rows that were counted before", "change", ""},
 	ledger.UnknownValue.String():   {"read %s with a value that no step of its mapping knows", "record", "Restart ingest after you have changed the mapping; for a file or a topic, with --read-again."},
-	ledger.RivalColumn.String():    {"read %s with a guessed column", "case", "A replay of the log with one of these options clears this line. The second option needs another --prefix."},
+	ledger.RivalColumn.String():    {"read %s with a guessed column", "case", "A replay of the same log with the right option clears this line. If the guess was wrong, give another --prefix, and mark the deviations of the first replay as fixed."},
 	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
 }
 

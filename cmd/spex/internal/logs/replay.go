@@ -161,8 +161,9 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 			runErr = r.expireOthers(ctx, f.log.Prefix)
 		}
 		if runErr == nil {
-			chosen := slices.ContainsFunc([]string{"timestamp", "activity", "state", "from-state"}, cmd.Flags().Changed)
-			runErr = r.doubts.store(ctx, c, f.spec, chosen)
+			chosen := slices.ContainsFunc([]string{"timestamp", "activity", "state", "from-state", "time-zone", "zone-column"}, cmd.Flags().Changed)
+			untimed := log.Given().Timestamp == eventlog.NoColumn
+			runErr = r.doubts.store(ctx, c, f.spec, chosen && !untimed)
 		}
 		bar.Stop()
 		logfile.PrintNotes(a, log)

@@ -46,7 +46,7 @@ func (d *doubtCount) add(c *caseRun) (err error) {
 	d.input.Add(xxhash.Sum64String(strings.TrimPrefix(c.Case.ID, d.prefix)) ^ uint64(len(c.Events)))
 	isTied := func(e eventlog.Event) bool { return e.Tied }
 	mayBeTied := c.tally.forbidden > 0 && c.After == 1 && slices.ContainsFunc(c.Events, isTied)
-	if !mayBeTied && len(c.Rivals) == 0 {
+	if !mayBeTied && len(c.Rivals) == 0 && c.ZoneDoubt == "" {
 		return nil
 	}
 	d.mu.Lock()
@@ -61,14 +61,19 @@ func (d *doubtCount) add(c *caseRun) (err error) {
 	if mayBeTied && res.Tied() {
 		d.tied++
 	}
-	isRivalled := false
+	var questions []string
 	for _, f := range res.Findings {
 		if f.Kind == logcheck.Rivalled {
-			d.rivalled[f.Reason]++
-			isRivalled = true
+			questions = append(questions, f.Reason)
 		}
 	}
-	if isRivalled {
+	if len(questions) == 0 && c.After > 1 {
+		questions = c.replayer.reading.RivalsOfAPart(c.Case)
+	}
+	for _, question := range questions {
+		d.rivalled[question]++
+	}
+	if len(questions) > 0 {
 		d.rivalledCases++
 	}
 	return nil
