@@ -264,4 +264,8 @@ func TestAFalseAlarmIsOfTheNewestFindingAndItsVersion(t *testing.T) {
 	s.says("spec apply specs/order.yaml", cli.ExitOK)
 	s.says(command, cli.ExitOK, "no longer requires data.tax > 0;")
 	s.steps("a charge --data fee=1 --data tax=0; !a charge --data fee=0 --data tax=1")
+
+	s.write("specs/order.yaml", strings.Replace(s.file(), "data.fee > 0", "data.fee >= 1", 1))
+	s.says("spec apply specs/order.yaml", cli.ExitOK)
+	s.says(command, cli.ExitFailed, "has changed since its newest finding", "!allows this")
 }

@@ -16,7 +16,7 @@ import (
 // dropConditions switches off what a deviation has refuted of the rule at a position. A mined rule may join unrelated conditions, so
 // those that held stay.
 func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i int, comment string) error {
-	refuted, err := e.refutedBy(ctx, d)
+	refuted, checked, err := e.refutedBy(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -29,12 +29,13 @@ func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i 
 			kept = append(kept, condition)
 		}
 	}
+	isNew := func(condition string) bool { return !slices.Contains(checked, condition) }
 	switch {
 	case len(refuted) == 0:
 		return fmt.Errorf("the cluster no longer shows which condition of rule %q was false: change the rule by hand, or accept its next finding", rule.Name)
+	case len(dropped) == 0 && slices.ContainsFunc(kept, isNew):
+		return fmt.Errorf("rule %q has changed since its newest finding: accept its next finding, or run 'spex deviations mark fixed %s'", rule.Name, d.GetId())
 	case len(dropped) == 0:
-		gone := fmt.Sprintf("rule %q has changed, and no longer has the condition that was false: %s", rule.Name, strings.Join(refuted, " && "))
-		e.Draft.Warnings = append(e.Draft.Warnings, gone)
 		return nil
 	case len(kept) == 0:
 		return e.Draft.DropRule(i, comment)
@@ -46,26 +47,28 @@ func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i 
 }
 
 // refutedBy returns the conditions that were false in the newest finding of a deviation, or nil if the cluster cannot tell. That is the
-// finding which the list shows. Earlier findings may be real bugs, and may belong to other versions of the rule.
-func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) ([]string, error) {
+// finding which the list shows. Earlier findings may be real bugs, and may belong to other versions of the rule. checked has
+// all conditions that the rule had then.
+func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) (refuted, checked []string, err error) {
 	m, version, err := e.Client.GetSpecification(ctx, d.GetSpec(), d.GetSpecVersion())
 	if err != nil || version != d.GetSpecVersion() { // the findings of a retired version have the version 0
-		return nil, err
+		return nil, nil, err
 	}
 	judged, err := spec.FromProto(m)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	at := slices.IndexFunc(judged.Rules, func(r spec.Rule) bool { return r.Name == d.GetRule() })
 	if at < 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	expression := judged.Rules[at].Require
-	if conditions := compile.Conditions(expression); len(conditions) == 1 {
-		return conditions, nil
+	checked = compile.Conditions(expression)
+	if len(checked) == 1 {
+		return checked, checked, nil
 	}
 	if d.GetLastInstance() == "" {
-		return nil, nil
+		return nil, nil, nil
 	}
 	var newest *client.Finding
 	err = e.readHistories(ctx, []string{d.GetLastInstance()}, func(history []*spexv1.Step) {
@@ -78,5 +81,5 @@ func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) ([]stri
 			}
 		}
 	})
-	return compile.FalseConditions(judged, expression, newest.GetValues()), err
+	return compile.FalseConditions(judged, expression, newest.GetValues()), checked, err
 }
