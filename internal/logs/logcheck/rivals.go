@@ -136,7 +136,7 @@ func (r *Reading) withRival(c eventlog.Case, v eventlog.RivalValues, as role) (o
 func (r *Reading) RivalsOfAPart(c eventlog.Case) (questions []string) {
 	for i, v := range c.Rivals {
 		if _, differs := r.withRival(c, v, r.roles[i]); differs {
-			questions = append(questions, r.question(r.roles[i], v.Rival, "may give"))
+			questions = append(questions, r.question(r.roles[i], v.Rival, "may give")+" For the second option, replay all exports from the first, with another --prefix.")
 		}
 	}
 	return questions

@@ -78,7 +78,7 @@ var lives = map[string]life{
 	RuleNeverRan: {groupSpecification, ofCondition, "This line ends when a step passes or breaks the rule."},
 
 	RuleCannotFail: {groupSpecification, ofCondition, "This line ends when the rule changes, or an amount has the other sign."},
-	RivalColumn:    {groupSource, nil, "This line ends when an option names the column."},
+	RivalColumn:    {groupSource, nil, "This line ends when an option replaces the guess."},
 
 	Held:      {groupWait, ofCondition, "This line ends when the earlier steps arrive, or after the cause_timeout."},
 	Pending:   {groupWait, nil, "This line ends when the steps have their verdicts."},

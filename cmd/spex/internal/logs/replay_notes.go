@@ -26,7 +26,8 @@ import (
 type doubtCount struct {
 	// prefix begins the id of each case.
 	prefix string
-	// input is a checksum of the names and lengths of all cases. It identifies the log, whichever columns are read.
+	// input is a checksum of the name and the length of each case, and of the step that it continues. It identifies the log,
+	// whichever columns are read.
 	input atomic.Uint64
 	// retimed counts the cases that keep the times of an earlier replay.
 	retimed atomic.Int64
@@ -37,13 +38,14 @@ type doubtCount struct {
 	tied int64
 	// rivalled counts the cases that another column would change, by the sentence that names it.
 	rivalled map[string]int64
-	// rivalledCases counts each of these cases once.
+	// rivalledCases counts each of these cases once, and example is the greatest of their ids.
 	rivalledCases uint64
+	example       string
 }
 
 // add looks at a case that was recorded.
 func (d *doubtCount) add(c *caseRun) (err error) {
-	d.input.Add(xxhash.Sum64String(strings.TrimPrefix(c.Case.ID, d.prefix)) ^ uint64(len(c.Events)))
+	d.input.Add(xxhash.Sum64String(strings.TrimPrefix(c.Case.ID, d.prefix)) ^ uint64(len(c.Events)) ^ c.After<<32)
 	isTied := func(e eventlog.Event) bool { return e.Tied }
 	mayBeTied := c.tally.forbidden > 0 && c.After == 1 && slices.ContainsFunc(c.Events, isTied)
 	if !mayBeTied && len(c.Rivals) == 0 && c.ZoneDoubt == "" {
@@ -75,6 +77,7 @@ func (d *doubtCount) add(c *caseRun) (err error) {
 	}
 	if len(questions) > 0 {
 		d.rivalledCases++
+		d.example = max(d.example, c.ID)
 	}
 	return nil
 }
@@ -88,6 +91,7 @@ func (d *doubtCount) store(ctx context.Context, c *client.Client, specName strin
 	switch {
 	case d.rivalledCases > 0:
 		question := slices.Sorted(maps.Keys(d.rivalled))[0]
+		count.Instance = d.example
 		count.Detail = provenance.Clean(question, api.MaxSourceReasonBytes)
 		req.Run = xxhash.Sum64String(d.prefix) // a replay that is repeated counts once
 	case chosen && d.retimed.Load() == 0:
