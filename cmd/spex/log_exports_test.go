@@ -409,17 +409,24 @@ func TestMessagesNameTheCause(t *testing.T) {
 }
 
 func TestIngestAsksWhetherAPlaceholderIsEmpty(t *testing.T) {
-	s := hireSession(t, "data: {card: text}\nrules: [{name: with-card, action: charge, require: has(data.card)}]\n")
-	const advice = `'e.card == "NA" ? null : e.card'`
-	s.write("log", `{"id":"a","card":"NA"}`+"\n")
-	writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: e.card}`)
-	s.says("ingest m.yaml --fail-on-deviation", 0, strings.ReplaceAll(advice, `"`, `\"`))
+	for _, c := range []struct{ name, card, advice string }{
+		{"a field", `e.card`, `'e.card == "NA" ? null : e.card'`},
+		{"single quotes", `"e['card']"`, `'e[''card''] == "NA" ? null : e[''card'']'`},
+		{"a choice", `'has(e.card) ? e.card : e.iban'`, `'(has(e.card) ? e.card : e.iban) == "NA" ? null : (has(e.card) ? e.card : e.iban)'`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := hireSession(t, "data: {card: text}\nrules: [{name: with-card, action: charge, require: has(data.card)}]\n")
+			s.write("log", `{"id":"a","card":"NA"}`+"\n")
+			writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+c.card+`}`)
+			s.says("ingest m.yaml --fail-on-deviation", 0, strings.ReplaceAll(c.advice, `"`, `\"`))
 
-	s.write("log", `{"id":"b","card":"NA"}`+"\n"+`{"id":"c","card":"visa"}`+"\n")
-	writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+advice+`}`)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "!is read as a text")
-	s.says("instance get b", 0, "with-card")
-	s.says("instance get c", 0, "!with-card")
+			s.write("log", `{"id":"b","card":"NA"}`+"\n"+`{"id":"c","card":"visa"}`+"\n")
+			writeMapping(s, "", `id: e.id, action: '"charge"', data: {card: `+c.advice+`}`)
+			s.says("ingest m.yaml --fail-on-deviation", 1, "!is read as a text")
+			s.says("instance get b", 0, "with-card")
+			s.says("instance get c", 0, "!with-card")
+		})
+	}
 }
 
 func TestTheClusterRemembersARival(t *testing.T) {

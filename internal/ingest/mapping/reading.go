@@ -95,9 +95,19 @@ func (r *reading) field(x *expression, text string, isNumber bool) (value string
 		r.warn(x, "%s. Until then, rules that read such values are unchecked", asKeys.Replace(err.Error()))
 	}
 	if eventlog.IsPlaceholder(value) { // only the whole column could tell what it means, and a stream has no end
-		r.warn(x, "%q is read as a text: if it stands for an empty value, write '%[2]s == %[1]q ? null : %[2]s'", value, x.String())
+		r.warn(x, "%q is read as a text: if it stands for an empty value, write %s", value, emptying(x, value))
 	}
 	return value, value != "" || reader.IsText()
+}
+
+// emptying returns, as YAML, an expression that is null where x has a value, and otherwise x.
+func emptying(x *expression, value string) string {
+	operand := x.String()
+	if strings.Contains(operand, "?") { // it binds less tightly than ==
+		operand = "(" + operand + ")"
+	}
+	text := fmt.Sprintf("%s == %q ? null : %[1]s", operand, value)
+	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
 }
 
 // plain returns a number that names something without an exponent or a fraction of 0, unless the specification or an instance has the name as it is.
