@@ -471,3 +471,36 @@ b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 	s.says("deviations --fail-on-unchecked", 1, "guessed column")
 	s.says(replay+" --fail-on-unchecked --timestamp timestamp", 0)
 }
+
+func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
+	const head, replay = "case,action,timestamp,shipped\n", "replay log --spec hire --continue"
+	const charge = "a,charge,2015-06-01T08:00:00Z,2015-06-01T09:00:00Z\n"
+	const giveBack = "a,return,2015-06-01T08:10:00Z,2015-06-01T09:10:00Z\n"
+	for name, second := range map[string]string{"the same export": charge, "an export that goes on": charge + giveBack} {
+		t.Run(name, func(t *testing.T) {
+			s := hireSession(t, "")
+			s.write("log", head+charge)
+			s.says(replay, 0)
+			s.write("log", head+second)
+			s.says(replay+" --timestamp shipped", 3, `line 2 is stored with the time of the column "timestamp"`, `give --timestamp "timestamp"`)
+			s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0, "had 1 event already")
+			s.says("deviations --fail-on-deviation", 0)
+		})
+	}
+	for name, c := range map[string]struct{ second, options string }{
+		"a second charge": {"a,charge,2015-06-01T08:05:00Z,2015-06-01T09:05:00Z\n", ""},
+		"a column with the time of the event before": {
+			"a,charge,2015-06-01T08:05:00Z,2015-06-01T08:00:00Z\na,return,2015-06-01T08:10:00Z,2015-06-01T08:05:00Z\n", "",
+		},
+		"an event that the user calls new": {"a,charge,2015-06-01T08:05:00Z,2015-06-01T08:00:00Z\n", " --meta shipped"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := hireSession(t, "")
+			s.write("log", head+charge)
+			s.says(replay, 0)
+			s.write("log", head+c.second)
+			s.says(replay+" --timestamp timestamp --fail-on-deviation"+c.options, 1, "!is stored with")
+			s.says("deviations", 0, "--[charge]->")
+		})
+	}
+}

@@ -52,7 +52,11 @@ func (s *tableSource) locate() error {
 	} else {
 		s.sequences = s.findSequences(rows)
 	}
-	s.rivals = s.findRivals(rows)
+	if s.timeIsGuessed() {
+		s.rivals = s.findRivals(rows)
+	} else {
+		s.overruled = s.findRivals(rows)
+	}
 	if s.guessed != "" {
 		l.notes.say("%s", s.guessed)
 	}

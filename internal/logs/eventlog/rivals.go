@@ -23,10 +23,15 @@ type rival struct {
 
 var hashSeed = maphash.MakeSeed()
 
-// findRivals returns the chosen column of the times and the others like it, or nil if there is no other one or
-// the user named the column. rows are the first ones below the header.
+// timeIsGuessed reports whether neither the user nor the standard name has settled the column of the times.
+func (s *tableSource) timeIsGuessed() bool {
+	return s.log.opts.Columns.Timestamp == "" && s.cols.Timestamp != DefaultTimestamp
+}
+
+// findRivals returns the chosen column of the times and the others like it, or nil if there is no other one. rows are the first ones
+// below the header.
 func (s *tableSource) findRivals(rows [][]string) []rival {
-	if s.timeAt < 0 || s.log.opts.Columns.Timestamp != "" || s.cols.Timestamp == DefaultTimestamp {
+	if s.timeAt < 0 {
 		return nil
 	}
 	out := []rival{{at: s.timeAt, clockAt: s.clockAt}}
@@ -65,6 +70,9 @@ func (s *tableSource) isPlanned(at int) bool {
 
 // noteUnreadRival tells about a column whose values look like times, and cannot be read. No result can be compared with it.
 func (s *tableSource) noteUnreadRival(rows [][]string, at int) {
+	if !s.timeIsGuessed() {
+		return
+	}
 	unread := 0
 	var why error
 	for _, row := range rows {
@@ -139,7 +147,7 @@ func (s *tableSource) checkRivals() error {
 			names = append(names, s.header[r.at])
 		}
 	}
-	if len(names) == 0 {
+	if len(names) == 0 || !s.timeIsGuessed() {
 		return nil
 	}
 	return s.log.fail(0, nil, fmt.Sprintf("%q has the same time in all rows of a case, so it may not be the time of the events; that may be %s",

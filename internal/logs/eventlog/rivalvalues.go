@@ -16,6 +16,8 @@ type Rival struct {
 	Later time.Duration
 	// SoundsOld means that its name makes a pair with that of the states, as old_status does with status.
 	SoundsOld bool
+	// Overruled means that the column of the times is no guess, so this one casts no doubt on a result.
+	Overruled bool
 }
 
 // RivalValues is what a Rival has in the rows of a case: Times or States, with an element for each event. A missing value is zero.
@@ -63,6 +65,13 @@ func (l *Log) TimeOption() string {
 	return fmt.Sprintf("--timestamp %q", l.Columns().Timestamp)
 }
 
+// KeepOverruledTimes lets KeepRivals keep the other columns of times also if the chosen one is no guess. Call it before KeepRivals.
+func (l *Log) KeepOverruledTimes() {
+	if s, ok := l.src.(*tableSource); ok && !s.timeIsGuessed() {
+		s.rivals = s.overruled
+	}
+}
+
 // KeepRivals fills Case.Rivals with some of OtherColumns that have states, and with the columns that could have the times. A column
 // that is read as a field is no rival. Call it after Declare, and before Cases.
 func (l *Log) KeepRivals(withStates []string) {
@@ -74,7 +83,7 @@ func (l *Log) KeepRivals(withStates []string) {
 	fields := slices.Concat(s.dataAt, s.metaAt)
 	for i := range s.rivals {
 		if r := &s.rivals[i]; r.ofEvents && !slices.Contains(fields, r.at) {
-			named := Rival{Column: s.header[r.at], TimeOption: s.timeOption(s.header[r.at], r.clockAt)}
+			named := Rival{Column: s.header[r.at], TimeOption: s.timeOption(s.header[r.at], r.clockAt), Overruled: !s.timeIsGuessed()}
 			times := &rivalTimes{Rival: named, rival: r, column: s.times, begins: map[int]moment{}}
 			s.kept.times = append(s.kept.times, times)
 		}

@@ -38,6 +38,8 @@ type tableSource struct {
 	aside      asideTimes
 	// rivals are the other columns that could have the times. The first one is the chosen column.
 	rivals []rival
+	// overruled has these columns instead if the times are not guessed.
+	overruled []rival
 	// kept are the rivals whose values the cases get.
 	kept keptRivals
 	// zones is nil unless a column has the zones of the times.

@@ -69,6 +69,27 @@ func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
 	return Plan{}, false
 }
 
+// StoredWithOtherTimes returns the column whose times an earlier replay has given to the first events of a plan from Continue, or nil.
+// The plan takes these events for new ones, and would store them a second time.
+func (r *Reading) StoredWithOtherTimes(p *Plan, h History) *eventlog.Rival {
+	last := h.Last().GetSeq()
+	if p.After < last {
+		return nil // it repeats stored steps by its own times
+	}
+	for i, v := range p.Rivals {
+		if v.Times == nil || r.trailing[i] {
+			continue
+		}
+		retimed, _ := r.withRival(p.Case, v, asTime)
+		other, fits := r.Continue(retimed, h)
+		ends := other.After + uint64(len(other.Steps))
+		if fits && last <= ends && ends < last+uint64(len(p.Steps)) {
+			return v.Rival
+		}
+	}
+	return nil
+}
+
 // fits reports whether the steps of a plan are the stored ones, as far as there are any, and whether the others are new.
 func (p *Plan) fits(h History, fields []*typesv1.DataField) bool {
 	// Two exports may have equal times in different orders. So the steps before the plan must not come again in it.

@@ -64,6 +64,8 @@ type Reading struct {
 	chosen bool
 	// roles has an element for each of Case.Rivals.
 	roles []role
+	// trailing has one too. It is set for a column that has the time of the event before, such as entered_at beside left_at.
+	trailing []bool
 }
 
 // NewReading chooses the column of states, and declares the fields of a compiled specification. Call it before the log is read.

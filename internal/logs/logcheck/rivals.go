@@ -30,13 +30,33 @@ func (r *Reading) unreadStates() []string {
 // castRivals decides by the first cases what each rival could be. The mode is known.
 func (r *Reading) castRivals(first []eventlog.Case) {
 	r.roles = make([]role, len(first[0].Rivals))
+	r.trailing = make([]bool, len(r.roles))
 	for i, v := range first[0].Rivals {
 		if v.Times != nil {
+			r.trailing[i] = trails(first, i)
+		}
+		switch {
+		case v.Overruled:
+		case v.Times != nil:
 			r.roles[i] = asTime
-		} else if r.mode != ActionsAlone {
+		case r.mode != ActionsAlone:
 			r.roles[i] = r.roleOfStates(first, i)
 		}
 	}
+}
+
+// trails reports whether the n-th rival mostly has the time of the event before.
+func trails(cases []eventlog.Case, n int) bool {
+	var pairs, equal int
+	for _, c := range cases {
+		for i := 1; i < len(c.Events); i++ {
+			pairs++
+			if c.Rivals[n].Times[i].Equal(c.Events[i-1].Time) {
+				equal++
+			}
+		}
+	}
+	return 2*equal > pairs
 }
 
 // roleOfStates returns the role of the n-th rival, or "" if it has none that the user has left open.

@@ -140,6 +140,9 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		r := newReplayer(c, a.Namespace(), f.spec, definition, f.concurrency)
 		r.continues, r.findings.version = f.continues, version
 		r.doubts.prefix = f.log.Prefix
+		if f.continues {
+			log.KeepOverruledTimes()
+		}
 		if r.reading, err = f.reading(cmd, definition, log); err != nil {
 			return err
 		}

@@ -49,6 +49,10 @@ func (c *caseRun) resume(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("%w: %s", errDoesNotFit, c.replayer.reading.Misfit(c.Case, history, cli.ShowTime))
 	}
+	if rival := c.replayer.reading.StoredWithOtherTimes(&plan, history); rival != nil {
+		return fmt.Errorf("%w: the event in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the event is new)",
+			errDoesNotFit, c.Events[0].Line, rival.Column, rival.TimeOption)
+	}
 	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), last.GetState()
 	for ; c.recorded < len(c.Steps) && c.Seq(c.recorded) <= last.GetSeq(); c.recorded++ {
 		if c.Counts(c.recorded) {
