@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -42,6 +43,10 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv(driverProgram) != "" {
 		os.Exit(runDriver())
+	}
+	// Under nohup, the processes of the tests would ignore SIGHUP too. They inherit no handler, so with a handler here they get the signal.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	// The free space and memory of this machine must not affect the tests. The tests of full disks and of
 	// little memory set the limits by flags.
