@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/api"
@@ -123,7 +124,22 @@ func (n *Node) ListNamespaces(ctx context.Context, _ *spexv1.ListNamespacesReque
 		}
 		resp.Namespaces = append(resp.Namespaces, info)
 	}
+	resp.WithoutSpecs = n.replicas.namespacesWithoutSpecs()
 	return resp, nil
+}
+
+// maxWithoutSpecs bounds ListNamespacesResponse.WithoutSpecs, since callers choose these names.
+const maxWithoutSpecs = 100
+
+// namespacesWithoutSpecs returns the namespaces in which the replicas on this node have counted steps, and that the catalog lacks.
+func (set *replicaSet) namespacesWithoutSpecs() (names []string) {
+	for _, m := range set.openMachines() {
+		names = append(names, m.Shard().CountedNamespaces()...)
+	}
+	slices.Sort(names)
+	hasSpecs := func(name string) bool { return len(set.node.catalog.machine.Specs(name)) > 0 }
+	names = slices.DeleteFunc(slices.Compact(names), hasSpecs)
+	return names[:min(len(names), maxWithoutSpecs)]
 }
 
 // Decisions reads what this node's catalog has decided about deviations.

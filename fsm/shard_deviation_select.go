@@ -131,3 +131,10 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	}
 	return n
 }
+
+// CountedNamespaces returns the namespaces in which the shard has counted anything, also those without a specification.
+func (s *Shard) CountedNamespaces() []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.ledger.Namespaces()
+}

@@ -45,6 +45,7 @@ func TestDevChecksACommand(t *testing.T) {
 		{"an open deadline", "", paid, 0, `rule "shipped" is open for a`},
 		{"an expired deadline", "--expire-deadlines", paid, 1, "Counted as missed"},
 		{"a refused step", "--fail-on-unchecked", paid + "step b pay", 1, "refused 1 step"},
+		{"a namespace without the specification", "--fail-on-unchecked", paid + `export SPEX_NAMESPACE=typo; step a ship; "$0" namespaces`, 1, "namespace typo\n"},
 		{"a step in the queue", "--tls", paid + `leave '{"id":"a","action":"pay"}'`, 1, `Action "pay"`},
 		{"a held step", "", paid + `leave '{"id":"b","action":"pay","after":["x"]}'`, 1, "held"},
 		{"dropped steps", "--fail-on-unchecked -o json", paid + `leave '{"run":1,"count":3}'`, 1, "dropped 3 steps"},

@@ -42,5 +42,6 @@ func (s *triageServer) ListNamespaces(ctx context.Context, req *spexv1.ListNames
 		n.Specs = slices.DeleteFunc(n.Specs, func(spec string) bool { return !caller.MayRead(n.GetName(), spec) })
 		return len(n.Specs) == 0
 	})
+	resp.WithoutSpecs = slices.DeleteFunc(resp.WithoutSpecs, func(name string) bool { return !caller.MayRead(name, "") })
 	return resp, nil
 }

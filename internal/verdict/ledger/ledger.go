@@ -175,6 +175,21 @@ func (l Ledger) Of(namespace, spec string) (list []*Entry) {
 	return list
 }
 
+// Namespaces returns the namespaces that have an entry, in order.
+func (l Ledger) Namespaces() (names []string) {
+	for from := "\x00"; ; from = names[len(names)-1] + "\x00" {
+		found := false
+		l.entries.Ascend(&Entry{Key: Key{Namespace: from}}, func(e *Entry) bool {
+			names = append(names, e.Namespace)
+			found = true
+			return false
+		})
+		if !found {
+			return names
+		}
+	}
+}
+
 // Retire moves the entries of a version to version 0, except for the unchecked rules, which no instance has any longer.
 // rules names the rules of the version: a list needs them to tell a renamed rule from a removed one.
 func (l Ledger) Retire(namespace, spec string, version uint64, rules ...string) {

@@ -60,7 +60,10 @@ func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
 type ListNamespacesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of their names.
-	Namespaces    []*NamespaceInfo `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Namespaces []*NamespaceInfo `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// Up to 100 namespaces that have no specification, and in which steps were refused or lost; often a misspelt name. The node
+	// looks only at its own replicas.
+	WithoutSpecs  []string `protobuf:"bytes,2,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +101,13 @@ func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
 func (x *ListNamespacesResponse) GetNamespaces() []*NamespaceInfo {
 	if x != nil {
 		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *ListNamespacesResponse) GetWithoutSpecs() []string {
+	if x != nil {
+		return x.WithoutSpecs
 	}
 	return nil
 }
@@ -161,11 +171,12 @@ var File_spex_v1_namespaces_proto protoreflect.FileDescriptor
 const file_spex_v1_namespaces_proto_rawDesc = "" +
 	"\n" +
 	"\x18spex/v1/namespaces.proto\x12\aspex.v1\"\x17\n" +
-	"\x15ListNamespacesRequest\"P\n" +
+	"\x15ListNamespacesRequest\"u\n" +
 	"\x16ListNamespacesResponse\x126\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x16.spex.v1.NamespaceInfoR\n" +
-	"namespaces\"9\n" +
+	"namespaces\x12#\n" +
+	"\rwithout_specs\x18\x02 \x03(\tR\fwithoutSpecs\"9\n" +
 	"\rNamespaceInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05specs\x18\x02 \x03(\tR\x05specs2e\n" +

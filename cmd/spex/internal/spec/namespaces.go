@@ -35,6 +35,9 @@ the first specification that is applied in it.`,
 				out := cli.MapSlice(resp.GetNamespaces(), func(n *spexv1.NamespaceInfo) namespaceJSON {
 					return namespaceJSON{n.GetName(), view.ListJSON(n.GetSpecs())}
 				})
+				for _, name := range resp.GetWithoutSpecs() {
+					a.Warnf("steps were sent to the namespace %q, which has no specification: see 'spex deviations --namespace %s'", name, view.ShellWord(name))
+				}
 				return a.Emit(out, func(w io.Writer, p cli.Painter) {
 					if len(out) == 0 {
 						cli.Println(w, "No namespace has a specification that you may read: see 'spex spec apply'.")

@@ -92,9 +92,10 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 	if err != nil {
 		return nil, err
 	}
+	names := cli.MapSlice(namespaces.GetNamespaces(), (*spexv1.NamespaceInfo).GetName)
 	var all []standing
-	for _, namespace := range namespaces.GetNamespaces() {
-		s, err := n.readNamespace(ctx, a.InNamespace(namespace.GetName()))
+	for _, name := range append(names, namespaces.GetWithoutSpecs()...) {
+		s, err := n.readNamespace(ctx, a.InNamespace(name))
 		if err != nil {
 			return nil, err
 		}
