@@ -277,6 +277,40 @@ func TestIdenticalLinesInWrappers(t *testing.T) {
 	}
 }
 
+// Two replicas that charge at once write equal lines, and only the wrapper tells them apart.
+func TestEqualLinesOfTwoReplicas(t *testing.T) {
+	const event = `{"case":"a","action":"charge","ts":"2015-06-01T08:00:00Z"}`
+	for name, layout := range map[string]string{
+		"Vector":        `{"host":"shop-%d","message":%q}`,
+		"Filebeat":      `{"host":{"name":"node"},"kubernetes":{"pod":{"name":"shop-%d"}},"message":%q}`,
+		"Elasticsearch": `{"_index":"logs","_source":{"host":{"name":"shop-%d"},"message":%q}}`,
+		"Compose":       "shop-%d  | %s",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := hireSession(t, "")
+			writeMapping(s, "skip_duplicates: true", "id: e.case, action: e.action, time: e.ts")
+			for _, c := range []struct{ secondReplica, status int }{{1, 0}, {2, 1}} {
+				s.write("log", fmt.Sprintf(layout+"\n"+layout+"\n", 1, event, c.secondReplica, event))
+				s.says("log check log hire.yaml --skip-duplicates", c.status)
+				s.says("ingest m.yaml --fail-on-deviation", c.status)
+			}
+		})
+	}
+}
+
+func TestAnEventBehindAPrefixIsNoPlainMessage(t *testing.T) {
+	s := hireSession(t, "")
+	const charge = `{"case":"a","action":"charge"}`
+	write := func(second string) {
+		s.write("log", fmt.Sprintf("{\"message\":%q}\n{\"message\":%q}\n", charge, second))
+	}
+	write("WARN " + charge)
+	s.says("log check log hire.yaml", 3, `"message" has an unknown prefix`, "jq -c '(.message")
+	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 unreadable")
+	write(`connecting with {"port":5432}`)
+	s.says("log check log hire.yaml", 0, "1 without a case")
+}
+
 // A draft passes the export from which it was mined, and says nothing of a column that the export has not shown.
 func TestMinedExports(t *testing.T) {
 	s := presentSession(t)

@@ -8,16 +8,17 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // written returns what identical lines have in common. A shipper that reads a line again gives it another time of arrival, so the
-// fields of a wrapper count only if the step has no time.
+// fields of a wrapper count only if the step has no time, or if they name the replica.
 func (p *Mapper) written(step *spexv1.TransitionRequest, r *source.Record) (text string, nanos int64) {
 	if p.inner == "" || step.EventTime == nil {
 		return r.JSON, 0
 	}
-	return p.inner, step.EventTime.AsTime().UnixNano()
+	return p.inner + jsonrecords.Value(r.JSON).Writer(), step.EventTime.AsTime().UnixNano()
 }
 
 // skipsDuplicates reports whether identical lines are one event.

@@ -223,7 +223,11 @@ func (t *jsonTable) next() (record, error) {
 }
 
 func (t *jsonTable) recordOf(r jsonrecords.Record, cells []string) record {
-	return record{cells: t.cellsOf(r.Value, cells), line: r.Line, json: r.Value, text: string(cmp.Or(r.Inner, r.Value))}
+	text := string(r.Value)
+	if r.Inner != "" {
+		text = string(r.Inner) + r.Value.Writer()
+	}
+	return record{cells: t.cellsOf(r.Value, cells), line: r.Line, json: r.Value, text: text}
 }
 
 // valueAt returns what a record of JSON has for a column. It is absent in other formats.

@@ -73,6 +73,8 @@ func (s *tableSource) sift(r record, id, activity string, known bool) (Reason, e
 		for _, at := range s.caseColumns {
 			if value := s.name(row, at); value == "" && s.json == nil {
 				return "", l.fail(line, nil, s.describeEmpty(row, at), hintNoCase+"; "+passHint(s.header[at]))
+			} else if hidden := s.hiddenEvent(r, at); hidden != nil {
+				return s.passMalformed(line, hidden)
 			} else if value == "" || isNobody(value) {
 				s.noteLacking(r, at)
 				return NoCase, nil
@@ -80,11 +82,8 @@ func (s *tableSource) sift(r record, id, activity string, known bool) (Reason, e
 		}
 	}
 	switch nested := s.nestedState(r); {
-	case nested != nil && l.opts.SkipBadLines:
-		l.noteBad(line)
-		return Bad, nil
 	case nested != nil:
-		return "", nested
+		return s.passMalformed(line, nested)
 	case activity == "" && s.json == nil && tidy(raw(row, s.activityAt)) != "":
 		return "", l.fail(line, nil, s.describeEmpty(row, s.activityAt), passHint(s.cols.Activity))
 	case activity == "" && s.json == nil:
@@ -94,6 +93,15 @@ func (s *tableSource) sift(r record, id, activity string, known bool) (Reason, e
 		return NoActivity, nil
 	}
 	return "", nil
+}
+
+// passMalformed passes over a row that has an event which cannot be read, or returns the error about it.
+func (s *tableSource) passMalformed(line int, err error) (Reason, error) {
+	if !s.log.opts.SkipBadLines {
+		return "", err
+	}
+	s.log.noteBad(line)
+	return Bad, nil
 }
 
 // describeEmpty says that a cell has no value, and what it has instead.

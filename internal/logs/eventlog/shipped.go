@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -108,6 +109,21 @@ func (t *jsonTable) unpack(r *jsonrecords.Record) *jsonrecords.Error {
 	r.Value = whole.Resolved()
 	r.Inner = inner
 	return nil
+}
+
+// hiddenEvent returns an error if a record lacks a column of its case only because its JSON as text has a prefix. Without that
+// record, a case could seem to conform, or to deviate.
+func (s *tableSource) hiddenEvent(r record, caseAt int) error {
+	if s.json == nil || s.json.packed == nil || raw(r.cells, caseAt) != "" {
+		return nil
+	}
+	behind := record{json: r.json.Get(*s.json.packed).BehindPrefix()}
+	if s.valueAt(behind, caseAt) == "" {
+		return nil
+	}
+	const remove = `jq -c '(.%s | strings) |= sub("^[^{]+(?=[{])"; "")' removes such prefixes`
+	field := *s.json.packed
+	return s.log.fail(r.line, nil, fmt.Sprintf("the event in the field %q has an unknown prefix before its JSON", field), fmt.Sprintf(remove, field))
 }
 
 // wrapperColumns returns the columns that a container runtime or a shipper has added to the fields of the program.

@@ -64,6 +64,31 @@ func (v Value) LineField() (_ Path, ok bool) {
 	return Path{}, false
 }
 
+// Writer returns what the wrapper of a shipped line says about the replica that wrote the line. Equal lines of two replicas are two
+// events, such as a double payment, while a shipper that sends a line again names the same replica.
+func (v Value) Writer() (writer string) {
+	for key, value := range v.All() {
+		switch key {
+		case "host", "hostname", "_HOSTNAME", "pod", "kubernetes", "container", "container_id", "container_name", "attrs", "tag", "labels",
+			"resource", "logStreamName":
+			writer += string(value)
+		case "_source", "result": // Elasticsearch and Splunk
+			writer += value.Writer()
+		}
+	}
+	return writer
+}
+
+// BehindPrefix returns the object that a string has behind an unknown prefix, such as a level. It is absent if there is none.
+func (v Value) BehindPrefix() Value {
+	text := v.programLine()
+	if !HasUnknownPrefix(text) {
+		return ""
+	}
+	record, _ := Parse(text[strings.IndexByte(text, '{'):]) // it is a record
+	return record
+}
+
 // HoldsObject reports whether v is a string with the text of an object, which may be cut off.
 func (v Value) HoldsObject() bool { return beginsObject(v.programLine()) }
 
