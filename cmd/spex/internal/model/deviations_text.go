@@ -38,6 +38,9 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 		cli.Printf(w, "  %s\n", line)
 	}
 	drawInstances(w, p, d.GetOccurrences(), "", "")
+	if shown := uint64(len(d.GetOccurrences())); shown > 0 && shown < diagnosis.GetAffected().GetInstances() {
+		cli.Println(w, "These are only examples.")
+	}
 	cli.Printf(w, "\nto list instances: spex deviations instances %s\n", d.GetId())
 	if diagnosis.GetAffected().GetUnlistedFindings() > 0 {
 		cli.Printf(w, "to search for the rest: %s\n", searchCommand(d.GetSpec(), d.GetWhere()))
