@@ -87,6 +87,8 @@ func (f *finder) findConditional() {
 		if c.guard == nil || c.guard.Kind == Flag {
 			f.compareUnder(c)
 			f.compareAtEntry(c)
+		} else if c.guard.Moves {
+			f.compareOncePaid(c)
 		}
 	}
 	for _, t := range f.traits() {
@@ -157,6 +159,21 @@ func (f *finder) compareUnder(under *condition) {
 		for _, paid := range pool {
 			if paid != total && f.suggests(paid, moves) && !slices.ContainsFunc(equated, paid.overlaps) {
 				accept(paid, between(total, atMost, paid))
+			}
+		}
+	}
+}
+
+// compareOncePaid finds that payments settle the total as soon as there is one. No state shows that if an application marks an order as
+// paid in one transaction, and stores the payment in the next.
+func (f *finder) compareOncePaid(under *condition) {
+	pool := f.numbers()
+	isPayment := func(q *Quantity) bool { return moves(q) && !q.Returns && q.Path == under.guard.Path && q.Part == under.guard.Part }
+	for _, total := range where(pool, isTotal) {
+		for _, paid := range where(pool, isPayment) {
+			c := between(total, equal, paid)
+			if e := f.weigh(c, under.places); e.isHardlyBroken() && e.showsEquation(c) && e.live.n >= many {
+				f.require(c, under, e)
 			}
 		}
 	}

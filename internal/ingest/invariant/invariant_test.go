@@ -98,3 +98,31 @@ func TestARoundedSumMayDiffer(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// The state "paid" comes one transaction before the payment, so only the payment itself says when the total must be settled.
+func TestAPaymentSettlesTheTotalInAnyState(t *testing.T) {
+	const want = "total == paid when payments != 0"
+	for name, tc := range map[string]struct {
+		inParts int
+		found   bool
+	}{"always in full": {0, true}, "sometimes in parts": {3, false}} {
+		quantities := append(columns("total"),
+			&Quantity{Plus: "paid", Family: "paid", Path: "payment/", Scope: "payment", Main: true, Moves: true},
+			&Quantity{Kind: Count, Plus: "payments", Family: "payment", Path: "payment/", Scope: "payment", Main: true, Moves: true})
+		got := find(150, quantities, func(i int) (string, []float64) {
+			total := float64(100 + i)
+			switch {
+			case i < tc.inParts:
+				return "paid", []float64{total, total / 2, 1}
+			case i%3 == 0:
+				return "open", []float64{total, 0, 0}
+			case i%3 == 1:
+				return "paid", []float64{total, 0, 0}
+			}
+			return "paid", []float64{total, total, 1}
+		})
+		if slices.Contains(got, want) != tc.found {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
