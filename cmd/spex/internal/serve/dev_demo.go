@@ -176,11 +176,17 @@ func demoSteps(ctx context.Context, c *client.Client, steps []*spexv1.Transition
 }
 
 func demoOrder(ctx context.Context, a *cli.App, c *client.Client, steps []*spexv1.TransitionRequest) error {
-	for step := range slices.Chunk(steps, 1) { // so that each step has its own time
-		deviating, err := demoSteps(ctx, c, step)
+	for len(steps) > 0 {
+		// Each step has its own time. Only the steps of a race go together, since a slow machine could part them by over a second.
+		together := 1
+		if len(steps) > 1 && isRace(steps[0], steps[1]) {
+			together = 2
+		}
+		deviating, err := demoSteps(ctx, c, steps[:together])
 		if err != nil {
 			return err
 		}
+		steps = steps[together:]
 		for _, resp := range deviating {
 			showDeviation(a, resp)
 		}

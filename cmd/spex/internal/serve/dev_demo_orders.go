@@ -85,6 +85,11 @@ func pastOrders() (before, steps []*spexv1.TransitionRequest) {
 
 func ofNewRelease(step *spexv1.TransitionRequest) bool { return step.Sender.Release == demoNewRelease }
 
+// isRace reports whether two replicas take the same step.
+func isRace(a, b *spexv1.TransitionRequest) bool {
+	return a.Action == b.Action && a.Sender.Replica != b.Sender.Replica
+}
+
 // order returns the steps of a new order.
 func (r demoRun) order(random *rand.Rand) []*spexv1.TransitionRequest {
 	id := "order-" + uuid.NewString()[:8]
