@@ -124,6 +124,18 @@ func TestBenchSendsLateSteps(t *testing.T) {
 	}
 }
 
+func TestBenchSendsTraces(t *testing.T) {
+	for _, mode := range []string{"calls", "batch", "stream"} {
+		s := session{t, newShell(startServer(t))}
+		s.says("bench --keep --workload orders --concurrency 1 --duration 3s --traces --mode "+mode, 0, "errors 0")
+		var orders []instance.InstanceJSON
+		if err := json.Unmarshal([]byte(s.sh.mustRun(t, cli.ExitOK, "instance", "list", "-o", "json")), &orders); err != nil || len(orders) == 0 {
+			t.Fatalf("%s: no order has begun: %v", mode, err)
+		}
+		s.says("instance get "+orders[0].ID, 0, "checkout 2.14.3", "trace")
+	}
+}
+
 func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 	sh := newShell(startServer(t))
 	for _, flags := range [][]string{
@@ -144,6 +156,7 @@ func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 		{"--event-times", "--workload", "orders"},
 		{"--late", "10", "--workload", "orders", "--mode", "batch"},
 		{"--late", "2", "--event-times", "--workload", "orders", "--mode", "batch"},
+		{"--traces", "--protocol", "grpc"},
 		{"--metrics-addr", "nowhere"},
 		{"--etcd-ca", "ca.crt"},
 	} {

@@ -29,6 +29,18 @@ func BenchmarkRules(b *testing.B) {
 	}
 }
 
+// BenchmarkSenders does the same for orders whose steps have a sender and a trace.
+func BenchmarkSenders(b *testing.B) {
+	s := namedSystem(b, *servers)
+	rows, err := chooseRows("orders,orders-batch")
+	check(b, err)
+	for _, plain := range rows {
+		traced := plain
+		traced.spexFlags = "--traces"
+		b.Run(plain.name, func(b *testing.B) { compareTogether(b, trial{s, traced}, trial{s, plain}) })
+	}
+}
+
 func compareTogether(b *testing.B, measured, base trial) {
 	var ratios []float64
 	for b.Loop() {

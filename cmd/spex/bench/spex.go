@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -34,6 +35,10 @@ func dialSpex(ctx context.Context, opts client.Options, f flags) (*spex, error) 
 			s.asyncFailed(err)
 		}
 	}}
+	if f.traces {
+		opts.Sender = &client.Sender{Service: "checkout", Release: "2.14.3", Replica: "checkout-7d9f8b6c5d-x2k4p"}
+		opts.TraceID = randomTrace
+	}
 	var err error
 	if s.Client, err = client.Dial(ctx, opts); err != nil {
 		return nil, err
@@ -42,6 +47,11 @@ func dialSpex(ctx context.Context, opts client.Options, f flags) (*spex, error) 
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// randomTrace returns an id of W3C Trace Context.
+func randomTrace(context.Context) string {
+	return fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64())
 }
 
 func (s *spex) begin(ctx context.Context, id string) error {
