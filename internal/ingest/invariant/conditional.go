@@ -168,7 +168,9 @@ func (f *finder) compareUnder(under *condition) {
 // paid in one transaction, and stores the payment in the next.
 func (f *finder) compareOncePaid(under *condition) {
 	pool := f.numbers()
-	isPayment := func(q *Quantity) bool { return moves(q) && !q.Returns && q.Path == under.guard.Path && q.Part == under.guard.Part }
+	isPayment := func(q *Quantity) bool {
+		return moves(q) && !q.Returns && q.Path == under.guard.Path && q.Part == under.guard.Part
+	}
 	for _, total := range where(pool, isTotal) {
 		for _, paid := range where(pool, isPayment) {
 			c := between(total, equal, paid)
