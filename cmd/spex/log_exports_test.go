@@ -289,11 +289,15 @@ func TestEqualLinesOfTwoReplicas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := hireSession(t, "")
 			writeMapping(s, "skip_duplicates: true", "id: e.case, action: e.action, time: e.ts")
-			for _, c := range []struct{ secondReplica, status int }{{1, 0}, {2, 1}} {
-				s.write("log", fmt.Sprintf(layout+"\n"+layout+"\n", 1, event, c.secondReplica, event))
-				s.says("log check log hire.yaml --skip-duplicates", c.status)
-				s.says("ingest m.yaml --fail-on-deviation", c.status)
+			write := func(secondReplica int) {
+				s.write("log", fmt.Sprintf(layout+"\n"+layout+"\n", 1, event, secondReplica, event))
 			}
+			write(1)
+			s.says("log check log hire.yaml --skip-duplicates", 0)
+			s.says("ingest m.yaml", 0, "1 already read", "!forbidden")
+			write(2)
+			s.says("log check log hire.yaml --skip-duplicates", 1)
+			s.says("ingest m.yaml", 0, "1 forbidden")
 		})
 	}
 }

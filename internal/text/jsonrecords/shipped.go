@@ -66,17 +66,24 @@ func (v Value) LineField() (_ Path, ok bool) {
 
 // Writer returns what the wrapper of a shipped line says about the replica that wrote the line. Equal lines of two replicas are two
 // events, such as a double payment, while a shipper that sends a line again names the same replica.
-func (v Value) Writer() (writer string) {
+func (v Value) Writer() string {
+	writer, nested := v.writerFields()
+	inner, _ := nested.writerFields()
+	return writer + inner
+}
+
+// writerFields joins the fields that name a replica. nested is the object in which Elasticsearch or Splunk keep a record.
+func (v Value) writerFields() (writer string, nested Value) {
 	for key, value := range v.All() {
 		switch key {
 		case "host", "hostname", "_HOSTNAME", "pod", "kubernetes", "container", "container_id", "container_name", "attrs", "tag", "labels",
 			"resource", "logStreamName":
 			writer += string(value)
-		case "_source", "result": // Elasticsearch and Splunk
-			writer += value.Writer()
+		case "_source", "result":
+			nested = value
 		}
 	}
-	return writer
+	return writer, nested
 }
 
 // BehindPrefix returns the object that a string has behind an unknown prefix, such as a level. It is absent if there is none.
