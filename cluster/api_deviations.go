@@ -131,14 +131,14 @@ func (n *Node) ListNamespaces(ctx context.Context, _ *spexv1.ListNamespacesReque
 // maxWithoutSpecs bounds ListNamespacesResponse.WithoutSpecs, since callers choose these names.
 const maxWithoutSpecs = 100
 
-// namespacesWithoutSpecs returns the namespaces in which the replicas on this node have counted steps, and that the catalog lacks.
+// namespacesWithoutSpecs returns the namespaces in which the replicas on this node have refused or lost steps, and that the catalog lacks.
 func (set *replicaSet) namespacesWithoutSpecs() (names []string) {
+	known := set.node.catalog.machine.Namespaces()
 	for _, m := range set.openMachines() {
-		names = append(names, m.Shard().CountedNamespaces()...)
+		names = append(names, m.Shard().RefusingNamespaces(known)...)
 	}
 	slices.Sort(names)
-	hasSpecs := func(name string) bool { return len(set.node.catalog.machine.Specs(name)) > 0 }
-	names = slices.DeleteFunc(slices.Compact(names), hasSpecs)
+	names = slices.Compact(names)
 	return names[:min(len(names), maxWithoutSpecs)]
 }
 

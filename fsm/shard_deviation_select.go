@@ -132,9 +132,9 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	return n
 }
 
-// CountedNamespaces returns the namespaces in which the shard has counted anything, also those without a specification.
-func (s *Shard) CountedNamespaces() []string {
+// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
+func (s *Shard) RefusingNamespaces(except []string) []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.ledger.Namespaces()
+	return s.ledger.RefusingNamespaces(except)
 }

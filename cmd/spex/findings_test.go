@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -133,4 +134,28 @@ func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {
 	s.write("log.csv", "case,activity,time,to\nc,grant,2015-03-01,granted\n")
 	s.says("replay log.csv --spec timed --state to", 0, "ok 1", "deadlines were not checked", "!timeouts")
 	s.says("replay log.csv --spec timed --state to --data time --prefix a", 3, "upgrade all nodes")
+}
+
+func TestNamespacesWarnsOfStepsWithoutASpecification(t *testing.T) {
+	s := hireSession(t, "")
+	for _, command := range []string{"spec apply hire.yaml", "instance init hire a", "instance delete a", "spec delete hire --yes"} {
+		s.says(command+" --namespace closed", 0)
+	}
+	s.says("instance transition unknown charge", 3)
+	s.says("namespaces", 0, "!no specification")
+	s.says("instance init hire a --namespace typo", 3)
+	s.says("namespaces", 0, `namespace "typo", which has no specification`, "!closed")
+}
+
+func TestADeviationSaysWhenItShowsOnlyExamples(t *testing.T) {
+	s := hireSession(t, "")
+	const id = "5295639466"
+	for i := range 30 {
+		s.says(fmt.Sprint("instance init hire h", i), 0)
+		s.says(fmt.Sprintf("instance transition h%d return back", i), 1)
+		if i == 1 {
+			s.says("deviations "+id, 0, "2 affected instances", "!only examples")
+		}
+	}
+	s.says("deviations "+id, 0, "30 affected instances", "These are only examples.")
 }

@@ -175,8 +175,19 @@ func (l Ledger) Of(namespace, spec string) (list []*Entry) {
 	return list
 }
 
-// Namespaces returns the namespaces that have an entry, in order.
-func (l Ledger) Namespaces() (names []string) {
+// RefusingNamespaces returns the namespaces in which a step was refused or lost, but for some.
+func (l Ledger) RefusingNamespaces(except []string) []string {
+	isRefused := func(e *Entry) bool {
+		o, isOutcome := e.Outcome()
+		return e.Kind == Lost || isOutcome && o.IsRefusal()
+	}
+	return slices.DeleteFunc(l.namespaces(), func(name string) bool {
+		return slices.Contains(except, name) || !slices.ContainsFunc(l.Of(name, ""), isRefused)
+	})
+}
+
+// namespaces returns those that have an entry. It visits one entry of each.
+func (l Ledger) namespaces() (names []string) {
 	for from := "\x00"; ; from = names[len(names)-1] + "\x00" {
 		found := false
 		l.entries.Ascend(&Entry{Key: Key{Namespace: from}}, func(e *Entry) bool {
