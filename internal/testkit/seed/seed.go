@@ -1,0 +1,23 @@
+// Package seed gives random tests the seed of the run. The gate always has the same seed, so that a commit that passed once passes
+// again. The full run draws a new one.
+package seed
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+)
+
+// First returns SPEX_TEST_SEED, or 1 if that is not set. A test that needs several seeds counts up from it. First panics if the
+// variable is no seed, since a run with another seed than the one asked for would mislead.
+func First() uint64 {
+	text := os.Getenv("SPEX_TEST_SEED")
+	if text == "" {
+		return 1
+	}
+	first, err := strconv.ParseUint(text, 10, 31)
+	if err != nil || first == 0 {
+		panic(fmt.Sprintf("SPEX_TEST_SEED is %q: set it to a number from 1 to 2147483647", text))
+	}
+	return first
+}
