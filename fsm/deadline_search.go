@@ -5,6 +5,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/spexio/spex/internal/sys/panics"
 )
 
 // lookAgain is how soon a deadline that waits for a horizon is worth another search.
@@ -37,7 +39,9 @@ type deadlineSearch struct {
 	soonest int64
 }
 
+// run returns a bug as an error, which halts the replica. The timers call it, and a panic there would end the whole node.
 func (d *deadlineSearch) run() (err error) {
+	defer panics.Recover(panics.AsBug(&err, "the search for deadlines"))
 	defer catchMalformed(&err, "the index of deadlines")
 	for _, c := range d.records.changed {
 		if !d.matters(c.soonest) {
@@ -56,7 +60,7 @@ func (d *deadlineSearch) run() (err error) {
 	}
 	for kind := range deadlineKinds {
 		for _, c := range d.records.classes {
-			if !c.traits.has(kind.trait()) {
+			if !c.traits.has(kind.trait()) || c.outlives(d.specs) {
 				continue
 			}
 			if err := d.readClass(c, kind); err != nil {

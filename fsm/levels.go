@@ -30,7 +30,7 @@ const (
 // checkReadable refuses the specification in a snapshot if this build cannot run its rules.
 func checkReadable(s *typesv1.Specification) error {
 	if what := rules.Unreadable(s.GetRules()...); what != "" {
-		return fmt.Errorf("the specification %q has %s that this build does not know: upgrade the node", s.GetName(), what)
+		return fmt.Errorf("the specification %q has %s that this build does not know: %w", s.GetName(), what, feature.ErrNewer)
 	}
 	return nil
 }

@@ -84,7 +84,9 @@ func unpackStamp(u *unpacker, h *history) provenance.Stamp {
 	if back := int(flags >> 1); back == 0 {
 		head = u.text()
 	} else {
+		wellFormed(back <= h.len())
 		earlier := string(h.steps.At(h.len() - back).stamp)
+		wellFormed(!traced || len(earlier) >= traceDigits)
 		head = earlier[:len(earlier)-int(flagIf(traced, traceDigits))]
 	}
 	if !traced {

@@ -175,6 +175,7 @@ func packTransition(b []byte, t, before *model.Transition) []byte {
 
 func (p *packer) unpackTransition(u *unpacker, before *model.Transition) *model.Transition {
 	if u.uvarint() == transitionContinues {
+		wellFormed(before != nil)
 		return p.names.transition(model.Transition{From: before.To, Action: u.text(), To: u.text()})
 	}
 	return p.names.transition(model.Transition{From: u.text(), Action: u.text(), To: u.text()})

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -84,6 +85,14 @@ func TestPacked(t *testing.T) {
 		}
 		if _, err := p.unpack(r.key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")]); err == nil {
 			rt.Fatal("the beginning of a record was taken for a record")
+		}
+		// A wrong byte gives another record or an error. A panic would pass for a bug, and nobody would rebuild the replica.
+		for range 20 {
+			damaged := []byte(packed)
+			damaged[rapid.IntRange(0, len(packed)-1).Draw(rt, "place")] = rapid.Byte().Draw(rt, "byte")
+			if _, err := p.unpack(r.key, string(damaged)); err != nil && !errors.Is(err, errMalformed) {
+				rt.Fatal(err)
+			}
 		}
 	})
 }

@@ -244,6 +244,7 @@ func packObserved(b []byte, r *record, since int64) []byte {
 func unpackObserved(u *unpacker, r *record, since int64) {
 	count := u.uvarint()
 	if count&1 != 0 {
+		wellFormed(r.live != nil)
 		r.live.adopted = true
 	}
 	for range count >> 1 {

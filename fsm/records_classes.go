@@ -45,6 +45,10 @@ type classKey struct {
 	doubts doubts
 }
 
+// outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
+// overrides all its records, so a search has nothing to find there.
+func (c *classKey) outlives(versions map[SpecKey]*specState) bool { return versions[c.spec] == nil }
+
 // filing has the times by which the indexes have a record. class is 0 if the store does not have the record.
 type filing struct {
 	class uint32
@@ -203,11 +207,12 @@ func (c *contents) load(store kv.Reader, value string) (err error) {
 	defer catchMalformed(&err, "the list of contents")
 	u := unpacker{value}
 	if format := u.uvarint(); format != storeFormat {
-		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: upgrade the node", format, storeFormat)
+		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
 	}
 	c.nextClass, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
 	c.sweepFrom, c.classes = u.data, map[uint32]*class{}
 	err = store.Scan([]byte{classKind}, []byte{classKind + 1}, false, func(key, value []byte) bool {
+		wellFormed(len(key) == len(classStoreKey(0)))
 		u := unpacker{string(value)}
 		stored := newClass(classKey{traits: traits(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
 		if stored.traits.has(knowsDoubts) {

@@ -54,6 +54,7 @@ func cutNamespace(b []byte) (namespace string, rest []byte) {
 func appendTime(b []byte, at int64) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)^1<<63) }
 
 func cutTime(b []byte) (at int64, rest []byte) {
+	wellFormed(len(b) >= 8)
 	return int64(binary.BigEndian.Uint64(b) ^ 1<<63), b[8:]
 }
 
@@ -160,6 +161,7 @@ type storedRecord struct {
 
 func storedRecordOf(value []byte) storedRecord {
 	class, n := binary.Uvarint(value)
+	wellFormed(n >= 0)
 	return storedRecord{uint32(class), string(value[n:])}
 }
 

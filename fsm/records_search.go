@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spexio/spex/internal/storage/kv"
 )
@@ -87,6 +88,9 @@ func (s *Shard) selects(q *search, c *classKey) bool {
 	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
 		return false
 	}
+	if c.outlives(s.specs) {
+		return false
+	}
 	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.endingOf(s.spec(c.spec), c.state) < doubtful)
 }
 
@@ -149,9 +153,8 @@ func (s *Shard) searchStore(q *search) (*storeSearch, error) {
 		if len(x.selected) == 0 || reads == unlockedReads {
 			return x, x.run()
 		}
-		s.mu.RUnlock()
-		err := x.run()
-		if s.mu.RLock(); s.records == rs && rs.writes == writes {
+		err := x.runWithout(s.mu.RLocker())
+		if s.records == rs && rs.writes == writes {
 			return x, err
 		}
 	}
@@ -171,6 +174,13 @@ type storeSearch struct {
 	hits    []hit
 	through rank
 	more    bool
+}
+
+// runWithout gives up a lock while the search runs. It takes the lock again also after a panic, since the caller defers its release.
+func (x *storeSearch) runWithout(held sync.Locker) error {
+	held.Unlock()
+	defer held.Lock()
+	return x.run()
 }
 
 // run chooses the way. Only the order by last step has an index for each class. For the others, it is cheap to walk through all

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -274,7 +275,7 @@ func (b *shardRestore) restoreModel(m *statev1.ModelRecord) error {
 	b.spec.derived = &derived{}
 	set, ok := sets[m.GetSet()]
 	if !ok {
-		return fmt.Errorf("this build does not know the set of transitions %d", m.GetSet())
+		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
 	}
 	for _, v := range m.GetTransitions() {
 		if v.GetRemovedVersion() != 0 {

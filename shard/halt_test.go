@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/internal/sys/panics"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -65,6 +66,9 @@ func TestAFollowerThatCannotApplyHaltsAlone(t *testing.T) {
 				c.put(leader, "after")
 				c.heal()
 				expectHalted(t, c, victim, "cannot apply "+value)
+				if cause := victim.group.Status().Halted; errors.Is(cause, panics.ErrBug) != (value == "panic:poison") {
+					t.Errorf("a panic, and only a panic, is a bug: %v", cause)
+				}
 				if got := victim.machine.values(); !slices.Equal(got, []string{"before"}) {
 					t.Errorf("the halted replica has %v", got)
 				}

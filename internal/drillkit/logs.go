@@ -15,7 +15,7 @@ import (
 const shownBytes = 400
 
 // FirstPanic returns the beginning of the first line about a panic in the log of a node, or "" if there is none. It finds
-// the panics that the node has recovered, and those that have ended it.
+// the panics that the node has recovered, and those that have halted a replica or ended the node.
 func FirstPanic(log string) (string, error) {
 	file, err := os.Open(log)
 	if err != nil {
@@ -25,7 +25,7 @@ func FirstPanic(log string) (string, error) {
 	lines := bufio.NewReader(file)
 	for {
 		line, err := lines.ReadString('\n')
-		recovered := strings.Contains(line, panics.Message)
+		recovered := strings.Contains(line, panics.ErrBug.Error())
 		crashed := strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")
 		switch {
 		case recovered || crashed:

@@ -1,9 +1,14 @@
 package feature
 
 import (
+	"errors"
+
 	"github.com/spexio/spex/fsm/refusal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// ErrNewer ends the error about stored data that only a newer release can read. Such data is not damaged.
+var ErrNewer = errors.New("upgrade the node")
 
 // UpgradeAll is the usual remedy in a Refusal.
 const UpgradeAll = "upgrade all nodes first"

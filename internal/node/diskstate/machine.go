@@ -16,10 +16,12 @@ import (
 	"syscall"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/sys/filesys"
+	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -136,9 +138,14 @@ func (m *Machine) errorOf(kind, err error) error {
 	return fmt.Errorf("%w: %s: %w", kind, m.opts.Dir, err)
 }
 
-// readError tells damage from the circumstances, such as too many open files.
+// readError tells damage, for which the owner deletes the directory, from a bug, from the data of a newer release, and from the
+// circumstances, such as too many open files.
 func (m *Machine) readError(err error) error {
-	if !errors.Is(err, pebblekv.ErrDamaged) && (errors.As(err, new(syscall.Errno)) || errors.Is(err, kv.ErrClosed)) {
+	if errors.Is(err, panics.ErrBug) {
+		return err
+	}
+	intact := errors.As(err, new(syscall.Errno)) || errors.Is(err, kv.ErrClosed) || errors.Is(err, feature.ErrNewer)
+	if intact && !errors.Is(err, pebblekv.ErrDamaged) {
 		return m.errorOf(ErrUnavailable, err)
 	}
 	return m.errorOf(ErrDamaged, err)
@@ -201,8 +208,8 @@ func (m *Machine) after() error {
 	return nil
 }
 
-// Err returns why a read has failed, or the damage that the store itself has found: ErrDamaged or ErrUnavailable. From
-// then on the shard applies nothing, and what was read from it may be wrong.
+// Err returns why a read has failed, or the damage that the store itself has found: ErrDamaged, ErrUnavailable or
+// panics.ErrBug. From then on the shard applies nothing, and what was read from it may be wrong.
 func (m *Machine) Err() error {
 	if err := m.shard.Err(); err != nil {
 		m.fail(err)

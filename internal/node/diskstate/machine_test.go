@@ -3,15 +3,19 @@ package diskstate
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/sys/panics"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -112,4 +116,24 @@ func TestRestoreNeverTakesTheStateBack(t *testing.T) {
 			t.Errorf("a marker after the state: %v", err)
 		}
 	})
+}
+
+// The owner deletes a damaged directory, so nothing else may be called damage.
+func TestOnlyWrongBytesAreDamage(t *testing.T) {
+	for cause, want := range map[error]error{
+		pebblekv.ErrDamaged: ErrDamaged,
+		fsm.ErrSnapshot:     ErrDamaged,
+		syscall.EMFILE:      ErrUnavailable,
+		feature.ErrNewer:    ErrUnavailable,
+		panics.ErrBug:       panics.ErrBug,
+	} {
+		use(t, options(t), func(m *Machine) {
+			m.fail(fmt.Errorf("read: %w", cause))
+			for _, kind := range []error{ErrDamaged, ErrUnavailable, panics.ErrBug} {
+				if errors.Is(m.Err(), kind) != (kind == want) {
+					t.Errorf("%q became %q, want only %q", cause, m.Err(), want)
+				}
+			}
+		})
+	}
 }

@@ -1,0 +1,109 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/sys/panics"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// storedTills returns a shard whose store has the instances a and b.
+func storedTills(t *testing.T, rest string) (*tills, *faultyStore) {
+	store := &faultyStore{Memory: kv.NewMemory()}
+	w := &tills{s: mustOpen(t, store, 1<<20)}
+	w.log = &log{TB: t, m: w.s, now: base}
+	w.catalog, w.c = newFormed(t, 1)
+	w.apply(rest)
+	w.begin("a", "put 1")
+	w.begin("b", "put 2", "lock", "end")
+	mustCheckpoint(t, w.s)
+	return w, store
+}
+
+// searchAll returns the results of all searches that go through the classes of the store.
+func searchAll(s *Shard, now time.Time) string {
+	due, next := s.Due(now, 10)
+	text := fmt.Sprintln(due, next, s.Unreported(now, nil), s.CountStates("default", ""), s.Doubts("default", ""))
+	for _, only := range []Only{{}, {Unfinished: true}, {Overdue: true}} {
+		byID, _, _ := s.Search("default", "", "", "", only, 10)
+		byTime, _, _ := s.Latest("default", "", "", only, Place{}, 10)
+		for _, c := range append(byID, byTime...) {
+			text += c.Key.ID
+		}
+		text += "\n"
+	}
+	return text
+}
+
+// Until the next checkpoint, the store has the classes of a version that was dropped.
+func TestSearchesAfterAStoredVersionIsDropped(t *testing.T) {
+	for name, deadline := range map[string]string{
+		"timeout": "transition_timeout: 1h\n",
+		"prune":   "prune_timeout: 1h\nprunable_states: all\n",
+		"rule":    withRules(lockSoon),
+	} {
+		t.Run(name, func(t *testing.T) {
+			rest := tillEnded + byName + deadline
+			w, _ := storedTills(t, rest)
+			old := w.newest
+			w.do(deleteCommand(Key{"default", "b"}, &statev1.DeleteInstance{}))
+			w.migrate("  - {from: open, action: count, to: open}\n" + rest)
+			w.now = w.now.Add(48 * time.Hour) // the tombstone of b expires
+			w.do(ackCommand(w.s.LastOutbox()))
+			if !w.do(dropCommand(old)).(*DropResult).Dropped {
+				t.Fatal("the old version is still needed")
+			}
+			due, _ := w.s.Due(w.now, 10)
+			if len(due) != 1 || w.s.Err() != nil {
+				t.Fatalf("%v is due, want the instance a; error: %v", due, w.s.Err())
+			}
+			got, want := searchAll(w.s, w.now), searchAll(restored(t, w.s), w.now)
+			if got != want || w.s.Err() != nil {
+				t.Errorf("the searches find\n%swant\n%serror: %v", got, want, w.s.Err())
+			}
+		})
+	}
+}
+
+func plantedBug() { panic("planted") }
+
+func TestABugInTheSearchForDeadlinesHasItsStack(t *testing.T) {
+	w, store := storedTills(t, tillEnded+byName+"transition_timeout: 1h\n")
+	store.afterScan = plantedBug
+	w.s.Due(w.now.Add(2*time.Hour), 10)
+	err := w.s.Err()
+	if !errors.Is(err, panics.ErrBug) || !strings.Contains(err.Error(), "plantedBug") {
+		t.Fatalf("the error is %v, want a bug with its stack", err)
+	}
+	if strings.Contains(err.Error(), "cannot be read") {
+		t.Errorf("the error blames the store: %v", err)
+	}
+}
+
+func TestABugInAListFailsOnlyItsRequest(t *testing.T) {
+	w, store := storedTills(t, tillEnded+byName)
+	store.afterScan = plantedBug
+	p := panics.Catch(func() { w.s.List("default", "", "", "", 10) })
+	if p == nil || !strings.Contains(string(p.Stack), "plantedBug") {
+		t.Fatalf("the request got %v, want the panic with its stack", p)
+	}
+	w.begin("c")
+	list, _, _ := w.s.List("default", "", "", "", 10)
+	if len(list) != 3 || w.s.Err() != nil {
+		t.Errorf("the next list has %d of 3 instances; error: %v", len(list), w.s.Err())
+	}
+}
+
+func TestANewerStoreIsNotMalformed(t *testing.T) {
+	_, store := storedTills(t, tillEnded+byName)
+	err := new(contents).load(store, string([]byte{storeFormat + 1}))
+	if !errors.Is(err, feature.ErrNewer) {
+		t.Errorf("the error is %v", err)
+	}
+}
