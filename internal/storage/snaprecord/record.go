@@ -2,11 +2,12 @@
 package snaprecord
 
 import (
-	"errors"
+	"fmt"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/codec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -50,7 +51,7 @@ func (d *Decoder) Decode(raw []byte, apply func(*statev1.Record) error) error {
 		return err
 	}
 	if d.record.Kind == nil {
-		return errors.New("this build does not know the kind of the record")
+		return fmt.Errorf("this build does not know the kind of the record: %w", feature.ErrNewer)
 	}
 	return apply(&d.record)
 }
