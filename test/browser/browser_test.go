@@ -31,7 +31,7 @@ func startDemo(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	host, _, _ := strings.Cut(addresses(t, 1)[0], ":") // another run of the tests has another one
+	host, _, _ := strings.Cut(addresses(t, 1)[0], ":") // no other test has it
 	cmd := exec.Command(path, "dev", "--demo", "--demo-for", "10m", "--listen", host+":17300", "--http-listen", host+":17380")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -124,6 +124,7 @@ func openBrowser(t *testing.T) (context.Context, *complaints) {
 }
 
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	address := startDemo(t)
 	do := func(what string, actions ...chromedp.Action[chromedp.Void]) {
@@ -240,6 +241,7 @@ func TestConsole(t *testing.T) {
 
 // On a phone nothing is wider than the screen. The demo has `model: specification`, so no page speaks of models.
 func TestPhone(t *testing.T) {
+	t.Parallel()
 	ctx, _ := openBrowser(t)
 	address := startDemo(t)
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile)); err != nil {

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,9 +22,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// program is the binary of SPEX_PROGRAM, or one that the tests build once.
+// program is the binary of SPEX_E2E_BINARY, or one that the tests build once.
 var program = sync.OnceValues(func() (string, error) {
-	if path := os.Getenv("SPEX_PROGRAM"); path != "" {
+	if path := os.Getenv("SPEX_E2E_BINARY"); path != "" {
 		return path, nil
 	}
 	dir, err := os.MkdirTemp("", "spex-browser-")
@@ -83,13 +84,32 @@ func (n *node) kill() {
 	}
 }
 
-// addresses returns n free addresses. They are on a loopback address of this process, since connections of the browser and of the servers
-// take ports of 127.0.0.1.
+// end kills the server, and prints the end of its log if the test has failed.
+func (n *node) end(t *testing.T) {
+	n.kill()
+	if !t.Failed() {
+		return
+	}
+	log, err := os.ReadFile(n.log)
+	if err != nil {
+		t.Log(err)
+	}
+	for line := range strings.Lines(string(log[max(0, len(log)-4000):])) {
+		fmt.Fprintf(t.Output(), "%s.log> %s", n.args[2], line) // tools/testreport knows this prefix
+	}
+}
+
+// hosts counts the calls of addresses.
+var hosts atomic.Uint32
+
+// addresses returns n free addresses. They are on a loopback address of this call alone, since other tests run meanwhile, and
+// connections of the browser and of the servers take ports of 127.0.0.1.
 func addresses(t *testing.T, n int) []string {
 	t.Helper()
+	host := fmt.Sprintf("127.%d.%d.%d", 128+hosts.Add(1)%127, os.Getpid()>>8&255, os.Getpid()&255)
 	addrs := make([]string, n)
 	for i := range addrs {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.64.%d.%d:0", os.Getpid()>>8&255, os.Getpid()&255))
+		l, err := net.Listen("tcp", host+":0")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +139,7 @@ func startCluster(t *testing.T, size int, more ...string) []*node {
 		}
 		nodes[i].args = append(nodes[i].args, more...)
 		nodes[i].start(t)
-		t.Cleanup(nodes[i].kill)
+		t.Cleanup(func() { nodes[i].end(t) })
 	}
 	for _, n := range nodes {
 		for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -131,8 +151,7 @@ func startCluster(t *testing.T, size int, more ...string) []*node {
 				}
 			}
 			if time.Since(begin) > 2*time.Minute {
-				log, _ := os.ReadFile(n.log)
-				t.Fatalf("%s does not serve: %v\nits log ends with:\n%s", n.args[2], err, log[max(0, len(log)-4000):])
+				t.Fatalf("%s does not serve: %v", n.args[2], err)
 			}
 		}
 	}
@@ -194,6 +213,7 @@ func shop(t *testing.T, n *node, name, first, action, second string) {
 // TestServerIsKilled: a page whose server is killed says so, shows how old its numbers are, leads to another server, and
 // goes on by itself when its server is back.
 func TestServerIsKilled(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	complaints.ignore = "ERR_" // the browser logs each connection that fails
 	nodes := startCluster(t, 3)
@@ -224,6 +244,7 @@ func TestServerIsKilled(t *testing.T) {
 // TestHostileTexts: names and reasons with markup, other writing directions and great length are text on each page, and
 // leave the pages as wide as a phone.
 func TestHostileTexts(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	nodes := startCluster(t, 1)
 	markup := `<img src=x onerror=alert(1)>"'&amp;`

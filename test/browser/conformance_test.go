@@ -10,6 +10,7 @@ import (
 // The pages show what the server says: consequences under their origin, lost steps, past timeouts, event times,
 // warnings, and the overflow of deviations.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	shows := func(page string, texts ...string) {

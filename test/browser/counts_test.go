@@ -9,6 +9,7 @@ import (
 
 // The graph and the list say how many instances are in each state, and a number leads to its instances.
 func TestCounts(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification",

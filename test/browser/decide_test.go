@@ -40,6 +40,7 @@ const (
 
 // Each deviation has a form of its own, and accepting one changes a learned model.
 func TestAccept(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	nodes := startCluster(t, 1)
 	nodes[0].send(t, "namespaces/default/specifications", []byte(`{"name": "order", "transitions": [{"from": "cart", "action": "pay", "to": "paid"}]}`))
@@ -68,6 +69,7 @@ func TestAccept(t *testing.T) {
 
 // Who may only read gets no form, after the cluster has asked who that is.
 func TestReaderSeesNoDecision(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	complaints.ignore = "status of 401" // the browser logs each refused request
 	path, err := program()
@@ -97,6 +99,7 @@ func TestReaderSeesNoDecision(t *testing.T) {
 
 // A step that the specification allows is new, and not a violation: the page says so as the commands do.
 func TestNewSteps(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	nodes := startCluster(t, 1)
 	nodes[0].send(t, "namespaces/default/specifications", []byte(`{"name": "order", "transitions": [{"from": "cart", "action": "pay", "to": "paid"}, {"from": "paid", "action": "ship", "to": "sent"}]}`))

@@ -11,6 +11,7 @@ import (
 // TestHiddenPageAsksNothing: nobody looks at a hidden page, so it sends no request and follows no stream. It goes on where
 // it was when it is seen again.
 func TestHiddenPageAsksNothing(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	nodes := startCluster(t, 1)
 	shop(t, nodes[0], "order", "cart", "pay", "paid")

@@ -11,6 +11,7 @@ import (
 
 // The pages of a shop whose orders, payments and refunds are rows of several tables.
 func TestSeveralTables(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	complaints.ignore = "status of 404" // the browser logs each failed request
 	n, do := startCluster(t, 1)[0], actor(t, ctx)

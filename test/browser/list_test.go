@@ -61,6 +61,7 @@ func altered(t *testing.T, n *node, ending string, change func(r *http.Response,
 
 // A deviation goes through all its states, and the filters of the list find it in each.
 func TestTriage(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification", "timeouts": {"cart": "1s"},
@@ -109,6 +110,7 @@ func TestTriage(t *testing.T) {
 
 // An answer that lacks shards, or the list, never reads as fine.
 func TestIncompleteList(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	shop(t, n, "order", "cart", "pay", "paid")
@@ -134,6 +136,7 @@ func TestIncompleteList(t *testing.T) {
 
 // The header names the namespace, and leads to the others. Links stay in it.
 func TestNamespaces(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	for _, namespace := range []string{"shop", "bank"} {
@@ -152,6 +155,7 @@ func TestNamespaces(t *testing.T) {
 
 // The search finds any part of an identifier. If it stops early it says so, and still has those that begin with the text.
 func TestSearch(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	shop(t, n, "order", "cart", "pay", "paid")
@@ -170,6 +174,7 @@ func TestSearch(t *testing.T) {
 
 // What was not checked has a page, and is marked there like a deviation.
 func TestNotChecked(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	shop(t, n, "order", "cart", "pay", "paid")

@@ -10,6 +10,7 @@ import (
 
 // If all instances take their steps at once on different replicas, no page calls that a race.
 func TestCloseStepsOfAFastSystemAreNoRace(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n := startCluster(t, 1)[0]
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification",

@@ -10,6 +10,7 @@ import (
 
 // Each kind of finding is on its pages, data stays text, and a withdrawal reaches a page that is open.
 func TestRules(t *testing.T) {
+	t.Parallel()
 	ctx, complaints := openBrowser(t)
 	n, do := startCluster(t, 1)[0], actor(t, ctx)
 	do("a phone", chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile))

@@ -27,6 +27,7 @@ func checkNoReservedNames(ctx context.Context, t *testing.T) {
 }
 
 func TestTheConsoleHasTheWordsOfTheCommands(t *testing.T) {
+	t.Parallel()
 	ctx, _ := openBrowser(t)
 	read := func(path string) string {
 		data, err := os.ReadFile("../../" + path)

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,17 +17,11 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/sys/broken"
-	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // testTags are the tags of all builds that are only for tests. Neither tag acts without its environment variable, and each
 // other set of tags would compile most of Spex once more.
 const testTags = "failpoints,spexbroken"
-
-// brokenBinary builds a spex that can break its promises. It builds only once, at the first call.
-var brokenBinary = sync.OnceValues(func() (string, error) {
-	return launch.Program(context.Background(), "", filepath.Join(filepath.Dir(binary), "spex-broken"), testTags)
-})
 
 // breakCase is a broken promise, the faults under which it shows, and the checks that must find it.
 type breakCase struct {
@@ -56,8 +49,10 @@ var breakCases = []breakCase{
 // TestBrokenBuildsAreCaught: when a build breaks a promise on purpose, the checks for that promise
 // find it. -rounds repeats each case, in a new cluster.
 func TestBrokenBuildsAreCaught(t *testing.T) {
+	t.Parallel()
 	for _, c := range breakCases {
 		t.Run(string(c.what), func(t *testing.T) {
+			t.Parallel()
 			if !c.short {
 				skipIfShort(t)
 			}
@@ -80,8 +75,9 @@ func TestBrokenBuildsAreCaught(t *testing.T) {
 // TestALogThatIsCutTooEarlyIsCaught: a build that cuts its log before the checkpoint is durable loses instances in a kill.
 // The server notices that, so the drill never gets a wrong answer. The same build without the break has all instances.
 func TestALogThatIsCutTooEarlyIsCaught(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
-	path, err := brokenBinary()
+	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,6 +121,7 @@ func TestALogThatIsCutTooEarlyIsCaught(t *testing.T) {
 // TestUnbrokenBuildIsNotAccused: the same build passes all checks under the same faults if it
 // breaks no promise. So the checks find the breaks, and not the faults.
 func TestUnbrokenBuildIsNotAccused(t *testing.T) {
+	t.Parallel()
 	v := runDrill(t, "", 2, func(r *drillRun) {
 		r.killLeaders(1)
 		r.pauseLeaders(1)
@@ -140,7 +137,8 @@ func TestUnbrokenBuildIsNotAccused(t *testing.T) {
 // TestOrdinaryBuildCannotBeBroken: a build without the tag does not contain the code that breaks
 // promises.
 func TestOrdinaryBuildCannotBeBroken(t *testing.T) {
-	path, err := brokenBinary()
+	t.Parallel()
+	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +173,7 @@ type drillRun struct {
 // the result once all nodes run again.
 func runDrill(t *testing.T, breaks string, shards int, faults func(*drillRun)) *drill.Verdict {
 	t.Helper()
-	path, err := brokenBinary()
+	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +185,7 @@ func runDrill(t *testing.T, breaks string, shards int, faults func(*drillRun)) *
 	for _, nd := range s.nodes {
 		s.awaitReady(nd, time.Minute)
 	}
-	w, err := drill.NewWorkload(drill.Config{Addresses: s.addresses(), Seed: uint64(time.Now().UnixNano()), Groups: max(6, 3*shards), Clients: 4, Pinned: 3})
+	w, err := drill.NewWorkload(drill.Config{Addresses: s.addresses(), Seed: runSeed, Groups: max(6, 3*shards), Clients: 4, Pinned: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,10 +250,10 @@ func picture(t *testing.T, s *servers, v *drill.Verdict) {
 // writes waits until this many more writes are acknowledged.
 func (r *drillRun) writes(more int64) {
 	r.t.Helper()
-	goal, deadline := r.w.Acknowledged()+more, time.Now().Add(90*time.Second)
-	for r.w.Acknowledged() < goal {
-		if time.Now().After(deadline) {
-			r.t.Fatalf("%d writes are acknowledged after 90 s, want %d", r.w.Acknowledged(), goal)
+	var writes progress
+	for goal := r.w.Acknowledged() + more; r.w.Acknowledged() < goal; {
+		if writes.stalled(r.w.Acknowledged(), 90*time.Second) {
+			r.t.Fatalf("the writes have stopped at %d, want %d", r.w.Acknowledged(), goal)
 		}
 		wait(20 * time.Millisecond)
 	}

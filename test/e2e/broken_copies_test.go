@@ -16,6 +16,8 @@ import (
 // TestOutagesSeeBrokenBuilds: the random schedules of TestRollingOutages, in test/inproc, fail for each fault of copies. They stop at the
 // first seed that does.
 func TestOutagesSeeBrokenBuilds(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
 	program := filepath.Join(t.TempDir(), "inproc.test")
 	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", testTags, "-o", program, "../inproc").CombinedOutput(); err != nil {
 		t.Fatalf("build the tests that can be broken: %v\n%s", err, out)

@@ -39,6 +39,7 @@ var chaosBreaks = []struct {
 
 // TestChaosFaultIsKnown: TestChaos refuses an unknown fault and lists the known ones.
 func TestChaosFaultIsKnown(t *testing.T) {
+	t.Parallel()
 	cmd := exec.Command("/proc/self/exe", "-test.run=^TestChaos$", "-chaos.seeds=1", "-chaos.fault=kill-leadr")
 	cmd.Env = append(os.Environ(), envBinary+"="+binary)
 	out, err := cmd.CombinedOutput()
@@ -51,11 +52,12 @@ func TestChaosFaultIsKnown(t *testing.T) {
 // on purpose, and names the promise. The same build passes under the same faults if it breaks
 // nothing. -chaos.seed is the first seed, -chaos.seeds the number of seeds.
 func TestChaosSeesBrokenBuilds(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	if *chaosSeeds < 1 {
 		t.Fatalf("-chaos.seeds=%d runs nothing", *chaosSeeds)
 	}
-	path, err := brokenBinary()
+	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}

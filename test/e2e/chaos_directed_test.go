@@ -26,6 +26,7 @@ import (
 // TestMinorityRefuses: a node that is cut off refuses writes and linearizable reads quickly, for as
 // long as it is cut off. It answers stale reads (I11, H13).
 func TestMinorityRefuses(t *testing.T) {
+	t.Parallel()
 	if !inNetwork(t) {
 		return
 	}
@@ -108,6 +109,7 @@ func TestMinorityRefuses(t *testing.T) {
 // it installs the snapshot. In the end the node has caught up, and no acknowledged write is lost
 // (H7, I8).
 func TestKillsDuringSnapshotInstall(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	if !inNetwork(t, failpointBinary) {
 		return

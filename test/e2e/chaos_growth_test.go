@@ -18,6 +18,7 @@ import (
 // TestCyclesLeaveNothingBehind: nodes are cut off and reconnected a hundred times. Open files,
 // connections, threads, memory and disk space of the processes must not grow with that (I12).
 func TestCyclesLeaveNothingBehind(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	if !inNetwork(t) {
 		return

@@ -68,10 +68,16 @@ func (l *chaosLoad) observe(_ context.Context, e *client.Event) error {
 	return e.Err
 }
 
-// enough reports whether the workload has done what a round needs. It counts only acknowledged
-// writes, which are less than half of all operations.
-func (l *chaosLoad) enough() bool {
-	return 2*l.w.Acknowledged() >= chaosOperations && l.doubts.Load() > 0
+// awaitOperations waits until the round has enough operations, however slow the machine is. At most half of them are writes.
+func (l *chaosLoad) awaitOperations(t *testing.T) {
+	t.Helper()
+	var writes progress
+	for 2*l.w.Acknowledged() < chaosOperations {
+		if writes.stalled(l.w.Acknowledged(), recovery) {
+			t.Fatalf("the writes have stopped at %d", l.w.Acknowledged())
+		}
+		wait(20 * time.Millisecond)
+	}
 }
 
 // end stops the clients and waits for their last answers. It may be called twice.

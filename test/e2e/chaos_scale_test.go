@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +24,7 @@ const settling = 4 * time.Minute
 // removing two random nodes. Meanwhile a checked workload runs, and nodes are killed, including
 // those that leave (H12).
 func TestChaosScale(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	if !inNetwork(t) {
 		return
@@ -79,7 +82,10 @@ func TestChaosScale(t *testing.T) {
 		select {
 		case <-nd.Done():
 			r.note("%s has ended: %v", nd.name, nd.Err())
-			r.a.checkRemoved(nd)
+			killed := !nd.State().Exited()
+			if !killed || !knowsItsRemoval(nd) {
+				r.a.checkRemoved(nd)
+			}
 		case <-time.After(60 * time.Second):
 			t.Errorf("%s was removed, but its process has not ended after 60 s", nd.name)
 			nd.Kill()
@@ -109,7 +115,7 @@ func (r *round) disturb(times int) {
 
 // killLeaving kills a node that is being decommissioned, and starts it again. The cluster may
 // remove the node before it dies, or while it is down. Then the node learns that after its start,
-// and ends.
+// and ends. A node that has learned it before is not started again: it would only answer health checks.
 func killLeaving(leaving []*node) fault {
 	return fault{name: "kill-leaving", what: "SIGKILL of a node that is being decommissioned", min: second / 2, max: 2 * second, inject: func(r *round, _ time.Duration) func() {
 		nd := leaving[r.rng.IntN(len(leaving))]
@@ -119,6 +125,10 @@ func killLeaving(leaving []*node) fault {
 		nd.Kill() // it may just have ended
 		r.note("killed %s, which leaves", nd.name)
 		return func() {
+			if knowsItsRemoval(nd) {
+				r.note("%s had been removed", nd.name)
+				return
+			}
 			r.a.address(nd)
 			r.a.start(nd)
 			select {
@@ -131,6 +141,11 @@ func killLeaving(leaving []*node) fault {
 			}
 		}
 	}}
+}
+
+func knowsItsRemoval(nd *node) bool {
+	_, err := os.Stat(filepath.Join(nd.dir, "REMOVED"))
+	return err == nil
 }
 
 // awaitSettled waits until the cluster has nothing left to move, every shard has three replicas and

@@ -104,7 +104,9 @@ type splitting struct {
 // TestFailpointSplitting splits shards under the checked workload, with deadlines and a watch. At each stage of a split a
 // node dies, or is cut off; or it misses the split altogether.
 func TestFailpointSplitting(t *testing.T) {
+	t.Parallel()
 	t.Run("kill", func(t *testing.T) {
+		t.Parallel()
 		if inNetwork(t, failpointBinary) {
 			s := startSplitting(t, "kill@1", splitStages())
 			s.throughAllStages(s.reviveDead)
@@ -113,6 +115,7 @@ func TestFailpointSplitting(t *testing.T) {
 		}
 	})
 	t.Run("cut-off", func(t *testing.T) {
+		t.Parallel()
 		if skipIfShort(t); inNetwork(t, failpointBinary) {
 			s := startSplitting(t, fmt.Sprintf("sleep:%s@1", stageStall), splitStages())
 			s.throughAllStages(s.cutOffStalled)
@@ -120,6 +123,7 @@ func TestFailpointSplitting(t *testing.T) {
 		}
 	})
 	t.Run("asleep", func(t *testing.T) {
+		t.Parallel()
 		if skipIfShort(t); inNetwork(t, failpointBinary) {
 			s := startSplitting(t, fmt.Sprintf("sleep:%s@1", stageStall), []string{stageBeforePropose, stageApplied})
 			s.sleepThroughSplit()

@@ -20,7 +20,7 @@ import (
 
 var (
 	chaosSeeds  = flag.Int("chaos.seeds", 4, "seeds of TestChaos, and of each break in TestChaosSeesBrokenBuilds; -parallel sets how many run concurrently")
-	chaosSeed   = flag.Uint64("chaos.seed", 1, "the first seed of TestChaos")
+	chaosSeed   = flag.Uint64("chaos.seed", runSeed, "the first seed of TestChaos")
 	chaosFault  = flag.String("chaos.fault", "", "the only fault that TestChaos injects, again and again; empty: the seed chooses the faults")
 	chaosSplits = flag.Bool("chaos.splits", true, "TestChaos splits shards during its faults; turn it off to measure the faults alone")
 	chaosRecord = flag.String("chaos.record", "", "file to which every measured fault is appended as a line of JSON")
@@ -29,8 +29,6 @@ var (
 const (
 	// chaosOperations is the least number of operations of a valid round.
 	chaosOperations = 2000
-	// chaosShort is the number of seeds with -short. Every other one uses proxies.
-	chaosShort = 2
 	// chaosLength is the number of faults in a round, without the frozen one at the end.
 	chaosLength = 4
 	// maxExtra is how many faults are added to a round that is not valid yet.
@@ -48,6 +46,7 @@ const chaosSpec = "name: probe\ninitial_state: s1\ntransitions:\n  - {from: s0, 
 // faults: -chaos.seed repeats them. Each seed has its own process and network. -parallel sets how
 // many run at the same time.
 func TestChaos(t *testing.T) {
+	t.Parallel()
 	only := onlyFault(t)
 	if inside() {
 		t.Run(fmt.Sprintf("seed=%d", *chaosSeed), func(t *testing.T) { chaosRound(t, *chaosSeed, only) })
@@ -58,18 +57,41 @@ func TestChaos(t *testing.T) {
 	}
 	n, networks := *chaosSeeds, []outside{prepareNetwork(t)}
 	if testing.Short() {
-		n, networks = min(n, chaosShort), append(networks, byProxy())
+		n, networks = min(n, 2), append(networks, byProxy())
 	}
 	if *chaosRecord != "" {
 		t.Cleanup(func() { t.Log("\n" + table(t, *chaosRecord)) })
 	}
-	for i := range n {
-		seed := *chaosSeed + uint64(i)
+	for i, seed := range seedsOfChaos(*chaosSeed, n) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			networks[i%len(networks)].run(t, "TestChaos", fmt.Sprintf("[%d] ", seed), fmt.Sprintf("-chaos.seed=%d", seed))
 		})
 	}
+}
+
+// seedsOfChaos returns n seeds from the first on. The last of several skips ahead to a cluster with more nodes than replicas, since
+// only there a node serves shards that it does not have.
+func seedsOfChaos(first uint64, n int) []uint64 {
+	seeds := []uint64{first}
+	for seed := first + 1; len(seeds) < n; seed++ {
+		nodes, _, copies := drawCluster(rand.New(rand.NewPCG(seed, 0)))
+		if len(seeds) < n-1 || nodes > copies {
+			seeds = append(seeds, seed)
+		}
+	}
+	return seeds
+}
+
+// drawCluster is the first choice of a round.
+func drawCluster(rng *rand.Rand) (nodes, shards, copies int) {
+	switch rng.IntN(6) {
+	case 0:
+		return 5, 5, 3
+	case 1:
+		return 5, 3, 5
+	}
+	return 3, 3, 3
 }
 
 // round is one cluster and the faults that it suffers.
@@ -117,14 +139,7 @@ func onlyFault(t *testing.T) *fault {
 // chaosRound runs one seed. If "only" is set, all faults of the schedule are of this kind.
 func chaosRound(t *testing.T, seed uint64, only *fault) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	// Three nodes and three replicas, or five nodes and three or five.
-	nodes, shards, copies := 3, 3, 3
-	switch rng.IntN(6) {
-	case 0:
-		nodes, shards = 5, 5
-	case 1:
-		nodes, shards, copies = 5, 3, 5
-	}
+	nodes, shards, copies := drawCluster(rng)
 	r := &round{seed: seed, rng: rng, begin: time.Now(), shards: shards, copies: copies, leads: leads{map[uint32]string{}, map[uint32]bool{}}}
 	list := schedule(rng, nodes, copies, chaosLength)
 	last := frozenStrike(rng, nodes, copies)
@@ -152,8 +167,9 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	for _, s := range list {
 		r.strike(s)
 	}
-	// Add faults until the round has enough operations, an unknown outcome and a changed leader.
-	for extra := 0; extra < maxExtra && (!r.load.enough() || r.elections() == 0); extra++ {
+	r.load.awaitOperations(t)
+	// Add faults until the round has an unknown outcome and a changed leader.
+	for extra := 0; extra < maxExtra && (r.load.doubts.Load() == 0 || r.elections() == 0); extra++ {
 		pause, _ := faultNamed("pause-leader")
 		r.strike(newStrike(rng, pause))
 	}

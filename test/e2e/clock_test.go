@@ -65,9 +65,11 @@ var wrongClocks = []wrongClock{
 // TestWrongClocks sets the clocks of real processes under load. It checks what the documentation
 // promises for each fault, and measures the longest time without a write.
 func TestWrongClocks(t *testing.T) {
+	t.Parallel()
 	n := roundsOr(t, 1)
 	for _, f := range wrongClocks {
 		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
 			if !f.short {
 				skipIfShort(t)
 			}
@@ -81,6 +83,7 @@ func TestWrongClocks(t *testing.T) {
 // TestOrdinaryBuildHasNoClockToSet: a build without the tag has no code to set its clock or to
 // crash at a failpoint.
 func TestOrdinaryBuildHasNoClockToSet(t *testing.T) {
+	t.Parallel()
 	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)

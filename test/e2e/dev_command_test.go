@@ -12,6 +12,7 @@ import (
 )
 
 func TestDevChecksACommand(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"lamp.yaml": "{name: lamp, model: learned, transitions: [[dark, switch, lit]]}",
@@ -51,10 +52,10 @@ func TestDevChecksACommand(t *testing.T) {
 		{"dropped steps", "--fail-on-unchecked -o json", paid + `leave '{"run":1,"count":3}'`, 1, "dropped 3 steps"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Chdir(dir)
 			junit := filepath.Join(t.TempDir(), "reports", "spex.xml")
 			args := slices.Concat([]string{"dev", "--junit", junit, "--spec", "sale.yaml"}, strings.Fields(c.flags), []string{"--", "sh", "-c", functions + c.script, binary})
-			r := startSpex(t, os.Environ(), args...).wait()
+			inDir := []string{"-c", `cd "$0" && exec "$@"`, dir, binary}
+			r := startCommand(t, "sh", os.Environ(), append(inDir, args...)...).wait()
 			if r.code != c.status || !strings.Contains(r.stdout+r.stderr, c.says) {
 				t.Fatalf("status %d, want %d and %q:\n%s%s", r.code, c.status, c.says, r.stdout, r.stderr)
 			}
@@ -79,6 +80,7 @@ func TestDevChecksACommand(t *testing.T) {
 }
 
 func TestDevPrintsJSON(t *testing.T) {
+	t.Parallel()
 	r := startSpex(t, os.Environ(), "dev", "-o", "json", "--nodes", "1", "--listen", "127.0.0.1:0", "--demo-for", "5s").wait()
 	got := decode[struct{ Addr, URL string }](t, r.stdout)
 	if !strings.HasPrefix(got.Addr, "127.0.0.1:") || !strings.HasPrefix(got.URL, "http://127.0.0.1:") {

@@ -196,6 +196,7 @@ func checkHTTPWaits(t *testing.T, address string) {
 // TestDisasterRecoveryPage loses all servers and disks, and recovers by the commands of docs/backup.md. Meanwhile two services
 // and the schedule of backups go on, and a token expires.
 func TestDisasterRecoveryPage(t *testing.T) {
+	t.Parallel()
 	b := openRunbook(t)
 	s := startServers(t, 3, "--shards", "3", "--auth", "on", "--admin-token-file", b.root+"/etc/spex/admin.token")
 	b.env = append(b.env, "SPEX_ADDR="+strings.Join(s.addresses(), ","))

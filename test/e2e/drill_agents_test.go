@@ -22,6 +22,7 @@ import (
 
 // TestDrillAgents: agents run the nodes of a cluster, and cause the faults that a drill asks for.
 func TestDrillAgents(t *testing.T) {
+	t.Parallel()
 	s := newServers(t, 3, "--shards", "4")
 	jammed := filepath.Join(s.dir, "jammed")
 	mark := func(nd *node) string { return filepath.Join(s.dir, nd.name+".cut") }
@@ -71,6 +72,7 @@ func TestDrillAgents(t *testing.T) {
 // TestDrillIsolates: with the commands from docs/reference/drill.md, a drill cuts off a node that has its own
 // network, and measures the effect.
 func TestDrillIsolates(t *testing.T) {
+	t.Parallel()
 	if !inNetwork(t) {
 		return
 	}

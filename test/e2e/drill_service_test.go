@@ -86,6 +86,7 @@ func runPayment(queue string) int {
 // TestDrillService: a drill kills and pauses a program that is not a node. For each fault it
 // reports which orders deviated.
 func TestDrillService(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 1, "--shards", "2")
 	spec, queue, token := filepath.Join(s.dir, "order.yaml"), filepath.Join(s.dir, "queue"), filepath.Join(s.dir, "token")
 	for file, text := range map[string]string{spec: paidOnce, token: "a token of thirty-two characters\n"} {
@@ -156,6 +157,7 @@ func TestDrillService(t *testing.T) {
 
 // TestDrillWithoutLoadNeedsSteps: a drill of a service that reports nothing does not pass, and a drill without load breaks no node.
 func TestDrillWithoutLoadNeedsSteps(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 1, "--shards", "2")
 	token, listen := filepath.Join(s.dir, "token"), freePorts(t, 1)[0]
 	if err := os.WriteFile(token, []byte("a token of thirty-two characters\n"), 0o600); err != nil {

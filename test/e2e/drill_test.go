@@ -114,6 +114,7 @@ func (r *drillReport) checkHeld(t *testing.T, kinds ...drill.FaultKind) {
 // TestDrillDev: `spex drill --dev` starts a cluster, causes faults while shards split, finds no
 // violation, and removes everything again.
 func TestDrillDev(t *testing.T) {
+	t.Parallel()
 	html := filepath.Join(t.TempDir(), "drill.html")
 	r := startSpex(t, os.Environ(), "drill", "--dev", "--shards", "2", "--split-to", "5", "--groups", "4", "--count", "2", "--hold", "1s", "--settle", "500ms", "--html", html, "-o", "json").wait()
 	if r.code != 0 {
@@ -138,6 +139,7 @@ func TestDrillDev(t *testing.T) {
 // sends the signal to all processes of the foreground group, but it must not end the nodes
 // directly.
 func TestDrillIsInterrupted(t *testing.T) {
+	t.Parallel()
 	log, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -172,6 +174,7 @@ func TestDrillIsInterrupted(t *testing.T) {
 
 // TestDrillFindsARecoveredPanic: a node survives the panic of a call, so only its log shows the fault.
 func TestDrillFindsARecoveredPanic(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	running := startSpex(t, append(os.Environ(), "TMPDIR="+dir), "drill", "--dev", "--shards", "1", "--groups", "1", "--count", "1", "--faults", "pause", "--hold", "200ms", "--settle", "200ms", "-o", "json")
 	var logs []string
@@ -198,7 +201,8 @@ func TestDrillFindsARecoveredPanic(t *testing.T) {
 // TestDrillFindsWhatIsBroken: if a promise is broken, the exit status is 1, and the drill keeps the
 // data and logs that show it.
 func TestDrillFindsWhatIsBroken(t *testing.T) {
-	path, err := brokenBinary()
+	t.Parallel()
+	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func (e elixir) run(args ...string) string {
 	}
 	cmd := exec.Command("elixir", args...)
 	cmd.Dir = e.dir
-	cmd.Env = append(os.Environ(), "SPEX_URL="+e.url, "LC_ALL=C.UTF-8")
+	cmd.Env = append(os.Environ(), "SPEX_URL="+e.url, "DOCS="+e.docs, "LC_ALL=C.UTF-8")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		e.t.Fatalf("elixir %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -54,6 +54,7 @@ func (e elixir) run(args ...string) string {
 
 // TestElixirExample: the application of the documentation reports its steps to a server.
 func TestElixirExample(t *testing.T) {
+	t.Parallel()
 	s, e := startElixir(t)
 	s.spex("spec", "apply", "../../docs/examples/order.yaml")
 	for _, way := range []string{"checkout pay ship deliver", "checkout pay ship return", "checkout pay refund", "checkout cancel"} {
@@ -72,8 +73,8 @@ func TestElixirExample(t *testing.T) {
 
 // TestElixirReadsConformance: a step that breaks a rule has the verdict of a correct one.
 func TestElixirReadsConformance(t *testing.T) {
+	t.Parallel()
 	s, e := startElixir(t)
-	t.Setenv("DOCS", e.docs)
 	for name, text := range map[string]string{
 		"door.yaml": "{name: door, model: specification, transitions: [[shut, knock, shut]], rules: [{name: once, action: knock, require: count.knock == 0}]}",
 		"knock.exs": `
@@ -191,8 +192,8 @@ assert {1001, {:__initialisation__, :shut, _}} = {length(steps), List.last(steps
 `
 
 func TestElixirHasEveryFunction(t *testing.T) {
+	t.Parallel()
 	s, e := startElixir(t)
-	t.Setenv("DOCS", e.docs)
 	for name, text := range map[string]string{
 		"door.yaml":   "{name: Elixir.Door, model: specification, history_limit: 2000, transitions: [[shut, open, wide], [shut, knock, shut]]}",
 		"lamp.yaml":   "{name: lamp, model: learned, transitions: [[unlit, switch, lit]]}",
@@ -261,8 +262,8 @@ true = steps |> List.last() |> elem(0) |> is_atom()
 // TestMovingFromElixir moves a specification, a model and instances from the Elixir library to
 // Spex, as docs/models.md describes. Then the instances take further steps.
 func TestMovingFromElixir(t *testing.T) {
+	t.Parallel()
 	s, e := startElixir(t)
-	t.Setenv("DOCS", e.docs)
 	put := func(name, text string) string {
 		t.Helper()
 		path := filepath.Join(e.dir, name)

@@ -87,7 +87,7 @@ var windows = []window{
 	{name: "store/snapshot-recorded", note: "shard", action: "kill", hit: at(2), bulk: true},
 }
 
-// failpointBinary builds a spex with failpoints. It builds only once, at the first call.
+// failpointBinary builds a spex that has failpoints, and can break its promises. It builds only once, at the first call.
 var failpointBinary = sync.OnceValues(func() (string, error) {
 	return launch.Program(context.Background(), os.Getenv("SPEX_E2E_FAILPOINTS"), filepath.Join(filepath.Dir(binary), "spex-failpoints"), testTags)
 })
@@ -95,6 +95,7 @@ var failpointBinary = sync.OnceValues(func() (string, error) {
 // TestFailpoint kills a node in each window, starts it again without failpoints, and checks the
 // promises of the cluster.
 func TestFailpoint(t *testing.T) {
+	t.Parallel()
 	n := roundsOr(t, 1)
 	for _, w := range windows {
 		title := w.name
@@ -102,6 +103,7 @@ func TestFailpoint(t *testing.T) {
 			title += " (" + w.note + ")"
 		}
 		t.Run(title, func(t *testing.T) {
+			t.Parallel()
 			if !w.short {
 				skipIfShort(t)
 			}
@@ -222,7 +224,7 @@ func (w window) round(t *testing.T, round int) {
 	if w.forwards {
 		options = append(options, grpc.WithChainStreamInterceptor(refuseCalls))
 	}
-	load := startWalkers(s.dial(options...), 6, uint64(time.Now().UnixNano()))
+	load := startWalkers(s.dial(options...), 6, runSeed+uint64(round))
 	defer load.stop()
 	if w.bulk {
 		v.fillLog(t, s)
@@ -287,8 +289,9 @@ func (v *victim) awaitForming(t *testing.T, s *servers) (died bool) {
 // the node survives this many acknowledged steps.
 func (v *victim) awaitDeath(t *testing.T, s *servers, load *walkers, steps int64) bool {
 	t.Helper()
-	goal, deadline := load.steps.Load()+steps, time.Now().Add(60*time.Second)
-	for load.steps.Load() < goal && time.Now().Before(deadline) {
+	var stored progress
+	goal := load.steps.Load() + steps
+	for load.steps.Load() < goal && !stored.stalled(load.steps.Load(), time.Minute) {
 		select {
 		case <-v.Done():
 			// The other nodes must continue to serve.

@@ -67,6 +67,7 @@ func storeBulk(t *testing.T, cl *client.Client, prefix string, count, bytes int)
 
 // TestDeletingEmptiesAFullDisk fills a real disk with instances, deletes half of them, and does that again with the other half.
 func TestDeletingEmptiesAFullDisk(t *testing.T) {
+	t.Parallel()
 	s := newServers(t, 1, "--shards", "2", "--replicas", "1", "--space-low", "25", "--space-stop", "5")
 	nd := s.nodes[0]
 	smallDisk(t, nd)
@@ -101,6 +102,7 @@ func TestDeletingEmptiesAFullDisk(t *testing.T) {
 }
 
 func TestFewOpenFiles(t *testing.T) {
+	t.Parallel()
 	s := newServers(t, 1, "--shards", "32", "--replicas", "1", "--instance-cache", "1MiB")
 	nd := s.nodes[0]
 	refused := func(limit int, want string) {
@@ -137,6 +139,7 @@ func TestFewOpenFiles(t *testing.T) {
 
 // TestNoHardLinks lets strace answer link(2) as a file system without hard links does.
 func TestNoHardLinks(t *testing.T) {
+	t.Parallel()
 	const strace = "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=link,linkat -e inject=link,linkat:error=EPERM"
 	if out, err := exec.Command("sh", "-c", strace+" true").CombinedOutput(); err != nil {
 		t.Skipf("NOT TESTED: a file system without hard links, which needs strace: %v: %s", err, out)

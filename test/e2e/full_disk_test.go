@@ -202,6 +202,7 @@ func (l *diskLoad) end(t *testing.T, cl *client.Client) {
 // disk below each limit, and completely before a restart, and no write is refused. Then it fills
 // two of three disks, and the cluster refuses writes until there is room.
 func TestFullDisks(t *testing.T) {
+	t.Parallel()
 	for round := range roundsOr(t, 1) {
 		t.Run(fmt.Sprintf("round=%d", round), fullDisks)
 	}

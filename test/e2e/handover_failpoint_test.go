@@ -42,9 +42,11 @@ var handOverWindows = []struct {
 // A drained node or a command causes the transfer. The other nodes finish a drain, a client can
 // repeat a transfer, and no acknowledged step is lost (H7).
 func TestFailpointHandOver(t *testing.T) {
+	t.Parallel()
 	n := roundsOr(t, 1)
 	for _, w := range handOverWindows {
 		t.Run(w.name+" (drain)", func(t *testing.T) {
+			t.Parallel()
 			if !w.short {
 				skipIfShort(t)
 			}
@@ -56,6 +58,7 @@ func TestFailpointHandOver(t *testing.T) {
 			continue // the leader of the group handles this command, and not the leader of the catalog
 		}
 		t.Run(w.name+" (transfer)", func(t *testing.T) {
+			t.Parallel()
 			skipIfShort(t)
 			for round := range n {
 				handOver(t, w.name, round, func(m *moving, v *node) { m.transfer(t, v, w.role) })
@@ -68,7 +71,7 @@ func TestFailpointHandOver(t *testing.T) {
 func handOver(t *testing.T, window string, round int, how func(*moving, *node)) {
 	m := &moving{servers: startServers(t, 3, "--shards", "6"), window: window, replicas: 18}
 	applyText(t, m.servers, walkSpec(0))
-	load := startWalkers(m.dial(), 6, uint64(time.Now().UnixNano()))
+	load := startWalkers(m.dial(), 6, runSeed+uint64(round))
 	defer load.stop()
 	load.await(t, 200, 30*time.Second)
 	m.spex(sealWalk...)

@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,10 +27,15 @@ import (
 	"github.com/spexio/spex/internal/drillkit"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // binary is the path of the spex that TestMain has built.
 var binary string
+
+// runSeed decides what the tests choose at random.
+var runSeed = seed.First()
 
 func TestMain(m *testing.M) {
 	if text := os.Getenv(watchedProgram); text != "" {
@@ -61,6 +67,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	long.AtOnce(4)
 	if binary = os.Getenv("SPEX_E2E_BINARY"); binary != "" {
 		os.Exit(m.Run())
 	}
@@ -118,6 +125,8 @@ type servers struct {
 	// secrets is nil if the servers have neither TLS nor tokens. Otherwise new clients show token.
 	secrets *drillkit.Secrets
 	token   string
+	// env is added to the environment of commands.
+	env []string
 }
 
 // startServers starts n servers that form a cluster, and waits until all are ready.
@@ -178,10 +187,31 @@ func (s *servers) cleanup() {
 	}
 	s.checkNoPanic()
 	if s.t.Failed() {
-		s.t.Logf("the logs of the servers are in %s", s.dir)
+		s.showLogs()
 		return
 	}
 	_ = os.RemoveAll(s.dir)
+}
+
+// showLogs prints the end of each log, and keeps the whole logs as artifacts of the test.
+func (s *servers) showLogs() {
+	const shown = 25
+	s.t.Logf("the logs and the data of the servers are in %s", s.dir)
+	logs, _ := filepath.Glob(filepath.Join(s.dir, "*.log")) // the pattern is valid
+	for _, log := range logs {
+		name := filepath.Base(log)
+		text, err := os.ReadFile(log)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(s.t.ArtifactDir(), filepath.Base(s.dir)+"-"+name), text, 0o644)
+		}
+		if err != nil {
+			s.t.Log(err)
+		}
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		for _, line := range lines[max(0, len(lines)-shown):] {
+			fmt.Fprintf(s.t.Output(), "%s> %.500s\n", name, line) // tools/testreport knows this prefix
+		}
+	}
 }
 
 // start starts the process of a node. The log is appended to NAME.log.
@@ -303,11 +333,14 @@ type command struct {
 func (s *servers) startSpex(args ...string) *command {
 	s.t.Helper()
 	env := append([]string{"SPEX_ADDR=" + strings.Join(s.addresses(), ",")}, os.Environ()...)
-	return startSpex(s.t, append(env, s.identity()...), args...)
+	return startSpex(s.t, slices.Concat(env, s.identity(), s.env), args...)
 }
 
 func startSpex(t *testing.T, env []string, args ...string) *command {
 	t.Helper()
+	if len(args) > 1 && args[0] == "drill" && strings.HasPrefix(args[1], "--") { // otherwise it draws a seed
+		args = slices.Concat([]string{"drill", "--seed", fmt.Sprint(runSeed)}, args[1:])
+	}
 	return startCommand(t, binary, env, args...)
 }
 
@@ -406,3 +439,17 @@ func (s *servers) awaitAgreement(patience time.Duration) {
 
 // wait sleeps. Tests need it to poll other processes, whose clocks they cannot control.
 func wait(d time.Duration) { <-time.After(d) }
+
+// A progress tells a count that has stopped from one that is slow, as on a busy machine.
+type progress struct {
+	count   int64
+	changed time.Time
+}
+
+// stalled reports whether the count has been the same in all calls for longer than patience.
+func (p *progress) stalled(count int64, patience time.Duration) bool {
+	if count != p.count || p.changed.IsZero() {
+		p.count, p.changed = count, time.Now()
+	}
+	return time.Since(p.changed) > patience
+}

@@ -78,6 +78,7 @@ func TestPythonExample(t *testing.T) {
 // TestHTTPOfAServer: a server with --http-listen answers HTTP requests, and stops in time although
 // a stream is open.
 func TestHTTPOfAServer(t *testing.T) {
+	t.Parallel()
 	port := freePorts(t, 1)[0]
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1", "--http-listen", port)
 	client := &http.Client{Timeout: 10 * time.Second}

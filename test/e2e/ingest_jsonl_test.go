@@ -112,7 +112,7 @@ func TestIngestFollowsALogThroughKills(t *testing.T) {
 	t.Parallel()
 	const patience = time.Minute
 	s, dir := startServers(t, 1), t.TempDir()
-	l := &followedLog{t: t, path: filepath.Join(dir, "jobs.log"), random: rand.New(rand.NewPCG(1, 2)), histories: map[string][]string{}}
+	l := &followedLog{t: t, path: filepath.Join(dir, "jobs.log"), random: rand.New(rand.NewPCG(runSeed, 2)), histories: map[string][]string{}}
 	l.open()
 	defer func() { l.must(l.file.Close()) }()
 	mapping, spec := filepath.Join(dir, "mapping.yaml"), filepath.Join(dir, "job.yaml")

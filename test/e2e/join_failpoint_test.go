@@ -33,9 +33,11 @@ var joinWindows = []struct {
 // leader dies, another round also kills the joining node, so that the node must continue a join
 // that is half done.
 func TestFailpointJoining(t *testing.T) {
+	t.Parallel()
 	n := roundsOr(t, 1)
 	for _, w := range joinWindows {
 		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
 			if !w.short {
 				skipIfShort(t)
 			}
@@ -45,6 +47,7 @@ func TestFailpointJoining(t *testing.T) {
 		})
 		if !w.joiner {
 			t.Run(w.name+" (both)", func(t *testing.T) {
+				t.Parallel()
 				skipIfShort(t)
 				for round := range n {
 					joinRound(t, w.name, round, false, true)
@@ -59,7 +62,7 @@ func TestFailpointJoining(t *testing.T) {
 func joinRound(t *testing.T, window string, round int, armed, dies bool) {
 	m := &moving{servers: startServers(t, 3, "--shards", "3", "--stabilise", "500ms"), window: window, replicas: 9}
 	applyText(t, m.servers, walkSpec(0))
-	load := startWalkers(m.dial(), 6, uint64(time.Now().UnixNano()))
+	load := startWalkers(m.dial(), 6, runSeed+uint64(round))
 	defer load.stop()
 	load.await(t, 200, 30*time.Second)
 	m.spex(sealWalk...)

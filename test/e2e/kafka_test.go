@@ -40,7 +40,7 @@ type jobEvent struct {
 // jobEvents returns the interleaved events of jobs, and for each job the states of its history. A state
 // that ends in ! is reached by a forbidden step.
 func jobEvents(prefix string, jobs int) (events []jobEvent, histories map[string][]string) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(runSeed, 2))
 	histories = map[string][]string{}
 	var turns []string
 	ahead := map[string][]string{}
@@ -158,6 +158,7 @@ func (k *kafkaTrial) ingest(s *servers) *command {
 // TestKafkaWithAKilledConsumer kills one of two consumers after Spex has stored records whose offsets
 // are not committed. The producer writes some events twice, and also what is no event.
 func TestKafkaWithAKilledConsumer(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1")
 	applyText(t, s, kafkaSpec)
 	spex := s.dial()
@@ -234,6 +235,7 @@ func checkJobs(t *testing.T, spex *client.Client, histories map[string][]string)
 
 // TestKafkaDryRun reads a CloudEvent of the binary mode, without a server.
 func TestKafkaDryRun(t *testing.T) {
+	t.Parallel()
 	k := newKafkaTrial(t, "cloudevents")
 	k.kcat([]string{"j1\t" + `{"state":"running","cost":1.20}`},
 		"-H", "ce_specversion=1.0", "-H", "ce_id=1", "-H", "ce_source=/queue", "-H", "ce_type=changed", "-H", "ce_subject=job-7", "-H", "content-type=application/json")

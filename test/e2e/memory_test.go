@@ -116,6 +116,7 @@ func residentPeak(t *testing.T, nd *node) int {
 // TestServersLiveWithLittleMemory: a program stores more in a cluster than its servers have memory. They stay below their
 // limit, refuse nothing, and serve steps and reads meanwhile. They warn early here, to show that they measure.
 func TestServersLiveWithLittleMemory(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3, "--memory-limit", fmt.Sprintf("%dMiB", *memoryLimit), "--memory-low", "90")
 	cl := s.dial()
 	applyText(t, s, pingPong)
@@ -179,9 +180,8 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 
 // TestASmallNodeTakesAnyNumberOfShortInstances: finished instances leave the memory, so a node with little of it never refuses new ones.
 func TestASmallNodeTakesAnyNumberOfShortInstances(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes minutes: go test -tags e2e ./test/e2e -run TestASmallNode")
-	}
+	t.Parallel()
+	skipIfShort(t)
 	const instances, batch = 600_000, 250
 	s := startServers(t, 1, "--memory-limit", "256MiB")
 	cl := s.dial()

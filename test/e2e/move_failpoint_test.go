@@ -47,6 +47,7 @@ func TestFailpointMoving(t *testing.T) {
 	t.Parallel()
 	for _, w := range moveWindows {
 		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
 			if !w.short {
 				skipIfShort(t)
 			}
@@ -59,7 +60,7 @@ func TestFailpointMoving(t *testing.T) {
 				m.awaitReady(nd, 60*time.Second)
 			}
 			applyText(t, m.servers, walkSpec(0))
-			load := startWalkers(m.dial(), 6, uint64(time.Now().UnixNano()))
+			load := startWalkers(m.dial(), 6, runSeed)
 			defer load.stop()
 
 			// Seal early, because on a fast machine the model would soon know every transition.

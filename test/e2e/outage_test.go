@@ -33,6 +33,7 @@ var (
 //
 //	go test -tags e2e ./test/e2e/ -run 'TestOutageOfSpex$' -v -outage.length 1m -outage.timed
 func TestOutageOfSpex(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3)
 	cl := s.dial()
 	ring := &typesv1.Specification{Name: "outage", InitialState: outageState(0), HistoryLimit: 100_000}

@@ -75,6 +75,7 @@ func endsWith(t *testing.T, p *launch.Process, signal syscall.Signal, want int) 
 // TestNobodyReadsTheLog: a server works and ends as usual while its output goes to a pipe that is full, or
 // whose reader has gone.
 func TestNobodyReadsTheLog(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name string
 		pipe func(*testing.T) *os.File
@@ -113,6 +114,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 // TestDevCleansUp: a cluster for development removes its data when its terminal is lost, even if its
 // output has no reader.
 func TestDevCleansUp(t *testing.T) {
+	t.Parallel()
 	for name, pipe := range map[string]func(*testing.T) *os.File{"full pipe": fullPipe, "broken pipe": brokenPipe} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -132,6 +134,7 @@ func TestDevCleansUp(t *testing.T) {
 // TestAgentUndoesItsFault: an agent that loses its terminal resumes the process that it has paused, even
 // if its output has no reader.
 func TestAgentUndoesItsFault(t *testing.T) {
+	t.Parallel()
 	const token = "0123456789abcdef"
 	for name, pipe := range map[string]func(*testing.T) *os.File{"full pipe": fullPipe, "broken pipe": brokenPipe} {
 		t.Run(name, func(t *testing.T) {
@@ -198,6 +201,7 @@ func processState(t *testing.T, pid int) string {
 
 // TestPipeline: an ordinary command ends without a word when the next one in the pipeline has enough.
 func TestPipeline(t *testing.T) {
+	t.Parallel()
 	cmd := exec.Command(binary, "completion", "bash")
 	var complaints strings.Builder
 	cmd.Stdout, cmd.Stderr = brokenPipe(t), &complaints

@@ -96,7 +96,8 @@ func openPartitionedShop(t *testing.T, identity string) *database {
 // TestPostgresMaintenance compares the findings with those of SQL. Odd seeds have old rows.
 func TestPostgresMaintenance(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(*maintenanceSeeds) {
+	for i := range uint64(*maintenanceSeeds) {
+		seed := runSeed - 1 + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			s := &maintainedShop{random: rand.New(rand.NewPCG(seed, 1)), identity: []string{"default", "full"}[seed%2], bounds: map[string]int64{}}

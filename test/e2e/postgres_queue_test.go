@@ -57,6 +57,7 @@ func (d *database) setUpQueue(jobs int) {
 
 // TestPostgresQueue checks a job queue that already runs, while its workers, ingest, Spex and the database are killed.
 func TestPostgresQueue(t *testing.T) {
+	t.Parallel()
 	d := startDatabase(t)
 	d.setUpQueue(400)
 	d.write("worker.sql", queueWorker)

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -109,19 +108,17 @@ var shopBugs = []string{
 // TestPostgresShop checks a shop of five tables that already runs and writes as an ORM does, through a migration of
 // its schema and kills of ingest, Spex and the database. Every step and finding must be what shopOracle says.
 func TestPostgresShop(t *testing.T) {
-	// The seeds mostly wait, so all run at once, however few processors there are.
-	var seeds sync.WaitGroup
-	for seed := range 5 {
-		seeds.Go(func() {
-			t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
-				if seed >= 3 {
-					skipIfShort(t)
-				}
-				checkShop(t, seed+1)
-			})
+	t.Parallel()
+	for i := range 5 {
+		seed := int(runSeed) + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			if i >= 3 {
+				skipIfShort(t)
+			}
+			checkShop(t, seed)
 		})
 	}
-	seeds.Wait()
 }
 
 func checkShop(t *testing.T, seed int) {

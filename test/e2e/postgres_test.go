@@ -246,6 +246,7 @@ func TestPostgresGapAndTruncate(t *testing.T) {
 
 // The worst transaction for memory deletes all its rows before it inserts them again.
 func TestPostgresTransactionOfAMillionRows(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	const rows = 1_000_000
 	d := startDatabase(t)

@@ -23,7 +23,7 @@ import (
 var (
 	producersPace   = flag.Float64("producers.pace", 0.1, "length of TestStepsOfManyPrograms: 1 is the full one, 90 seconds for each seed")
 	producersOrders = flag.Int("producers.orders", 30, "orders in each row of TestStepsOfManyPrograms")
-	producersSeed   = flag.Uint64("producers.seed", 1, "first seed of TestStepsOfManyPrograms")
+	producersSeed   = flag.Uint64("producers.seed", runSeed, "first seed of TestStepsOfManyPrograms")
 	producersSeeds  = flag.Int("producers.seeds", 1, "number of seeds of TestStepsOfManyPrograms")
 )
 
@@ -47,6 +47,7 @@ const (
 //
 //	go test -tags e2e ./test/e2e/ -run TestStepsOfManyPrograms -v -timeout 1h -producers.pace 1 -producers.seeds 10 -producers.orders 60
 func TestStepsOfManyPrograms(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3)
 	total := make([][2]tally, len(producerRows))
 	for i := range *producersSeeds {

@@ -110,6 +110,7 @@ func (s *site) tools(dir string) {
 
 // TestProductionPage follows docs/production.md, command by command, with machines that share only a network.
 func TestProductionPage(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/production.md")
 	if err != nil {
 		t.Fatal(err)

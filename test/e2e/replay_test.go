@@ -53,6 +53,7 @@ func learnLoans(t *testing.T, s *servers, log eventLog, cases int) {
 // TestMainJob replays a log into the cluster. Another run of the same log changes nothing, and a
 // run that was killed can be repeated.
 func TestMainJob(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3)
 	log := writeLog(t, s.dir, 1, 400, 40)
 	learnLoans(t, s, log, 300)
@@ -95,6 +96,7 @@ func TestMainJob(t *testing.T) {
 // TestReplaySurvivesKill: a replay succeeds although a server is killed in the middle, in turn the
 // node that leads most shards and the leader of the catalog.
 func TestReplaySurvivesKill(t *testing.T) {
+	t.Parallel()
 	n := roundsOr(t, 20)
 	if testing.Short() {
 		n = roundsOr(t, 3)

@@ -30,6 +30,7 @@ const restartLimit = 10 * time.Second
 // TestRestartWithManyInstances stops a node that holds many instances, starts it again, and
 // measures its work until it is ready. TestReadyMeansCaughtUp of package inproc bounds how long it waits.
 func TestRestartWithManyInstances(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, *restartNodes)
 	cl := s.dial()
 	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "many", InitialState: "left",

@@ -105,6 +105,7 @@ func (w *wallets) check(c *client.Client) {
 // TestRulesAreExactAcrossKillsAndARestore kills the busiest node and then all nodes while wallets are filled, and restores
 // a backup into another number of shards.
 func TestRulesAreExactAcrossKillsAndARestore(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3, "--shards", "4")
 	applyText(t, s, walletSpec+"cause_timeout: 10m\n")
 	w, c := &wallets{t: t}, s.dial()

@@ -61,7 +61,7 @@ func (s *servers) checkNoPanic() {
 		if err != nil {
 			s.t.Error(err)
 		}
-		if strings.Contains(line, panics.Message) {
+		if strings.Contains(line, panics.ErrBug.Error()) {
 			s.t.Errorf("%s has a panic: %s", log, line)
 		}
 	}

@@ -31,6 +31,7 @@ func applyText(t *testing.T, s *servers, text string) {
 // TestGracefulStop: nodes stop on SIGTERM, in time and with status 0, while the others continue to
 // serve. They are ready again after a restart.
 func TestGracefulStop(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3, "--shards", "4")
 	applyText(t, s, pingPong)
 	s.spex("instance", "init", "pingpong", "a")
@@ -51,6 +52,7 @@ func TestGracefulStop(t *testing.T) {
 // TestRefusals: a server that is started with a mistake ends with an error that names the mistake,
 // and changes nothing.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1")
 	nd := s.nodes[0]
 	free := freePorts(t, 3)
@@ -102,6 +104,7 @@ func TestRefusals(t *testing.T) {
 // TestSettings: a server takes its settings from flags, the environment and a file, in this order
 // of precedence.
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	ports := freePorts(t, 3)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "spex.yaml")
@@ -134,6 +137,7 @@ func TestSettings(t *testing.T) {
 // TestAStartIsAFewLines: the start of a server logs only a few lines, however many shards it has,
 // so that an operator sees what matters.
 func TestAStartIsAFewLines(t *testing.T) {
+	t.Parallel()
 	ports := freePorts(t, 3)
 	cmd := exec.Command(binary, "server", "--name", "n1", "--data-dir", t.TempDir(), "--listen", ports[0], "--peer-listen", ports[1], "--gossip", ports[2],
 		"--expect", "1", "--replicas", "1", "--shards", "64")
@@ -151,6 +155,7 @@ func TestAStartIsAFewLines(t *testing.T) {
 
 // TestDemo: the demo shows a deviation within 10 seconds, and Ctrl-C ends it without an error.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	ports := freePorts(t, 1)
 	cmd := exec.Command(binary, "dev", "--demo", "--demo-for", "20s", "--nodes", "1", "--listen", ports[0])
 	nodes3 := exec.Command(binary, "dev", "--demo", "--demo-for", "20s", "--listen", "127.0.0.1:0")

@@ -26,6 +26,7 @@ const adminTokensRead = 6 * time.Second
 // one after another, while spex drill writes. Afterwards it restarts the nodes, which then meet with the new
 // files alone. No promise may break, and no call may be refused.
 func TestRotateUnderADrill(t *testing.T) {
+	t.Parallel()
 	lasts := 30 * time.Second
 	if testing.Short() {
 		lasts = 15 * time.Second
@@ -56,7 +57,6 @@ func TestRotateUnderADrill(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("SPEX_CA", file("ca.crt"))
 	s := newServers(t, 3, "--shards", "2", "--auth", "on", "--admin-token-file", file("admin.token"), "--tls-cert", file("node.crt"), "--tls-key", file("node.key"), "--tls-client-ca", file("ca.crt"),
 		"--peer-tls-ca", file("ca.crt"), "--gossip-keys", file("gossip.keys"))
 	host, _, err := net.SplitHostPort(s.nodes[0].client) // all nodes have it
@@ -74,7 +74,8 @@ func TestRotateUnderADrill(t *testing.T) {
 	for _, nd := range s.nodes {
 		s.awaitReady(nd, time.Minute)
 	}
-	t.Setenv("SPEX_TOKEN_FILE", file("my.token"))
+	useToken := func(name string) { s.env = []string{"SPEX_CA=" + file("ca.crt"), "SPEX_TOKEN_FILE=" + file(name)} }
+	useToken("my.token")
 	s.spex("cluster", "status", "--wait", "--within", "60s")
 	createToken := func() (token []byte, id string) {
 		token = []byte(s.spex("token", "create", "drill", "--grant", "owner:*", "--grant", "operator"))
@@ -82,9 +83,9 @@ func TestRotateUnderADrill(t *testing.T) {
 	}
 	token, oldID := createToken()
 	replace("drill.token", token)
-	t.Setenv("SPEX_TOKEN_FILE", file("drill.token"))
+	useToken("drill.token")
 	running := s.startSpex("drill", "--duration", lasts.String(), "--groups", "4", "-o", "json", "--history", file("history"))
-	t.Setenv("SPEX_TOKEN_FILE", file("my.token"))
+	useToken("my.token")
 
 	s.spex("cert", "ca", "--out", file("ca2"))
 	s.spex("cert", "node", "--signer", file("ca2"), "--host", host, "--out", file("node2"))

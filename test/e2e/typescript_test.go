@@ -15,6 +15,7 @@ import (
 // TestTypeScriptExample makes a client from the description of a server that wants tokens, checks the
 // types of the example against it, and runs it, by the commands of docs/api.md.
 func TestTypeScriptExample(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("NOT TESTED: npm is not installed")
 	}
@@ -34,8 +35,8 @@ func TestTypeScriptExample(t *testing.T) {
 		write(name, string(text))
 	}
 	admin := write("admin.token", startSpex(t, os.Environ(), "token", "generate").wait().stdout)
-	t.Setenv("SPEX_TOKEN_FILE", admin)
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1", "--http-listen", port, "--auth", "on", "--admin-token-file", admin)
+	s.env = []string{"SPEX_TOKEN_FILE=" + admin}
 	token := strings.TrimSpace(s.spex("token", "create", "example", "--grant", "owner:default"))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

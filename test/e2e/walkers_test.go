@@ -140,16 +140,17 @@ func (w *walkers) send(ctx context.Context, id string, i int64, step knownStep) 
 	return resp.GetSeq(), resp.GetVerdict(), err
 }
 
-// await waits until this many more steps are acknowledged.
+// await waits until this many more steps are acknowledged. patience is for each step.
 func (w *walkers) await(t *testing.T, more int64, patience time.Duration) {
 	t.Helper()
-	goal, deadline := w.steps.Load()+more, time.Now().Add(patience)
-	for w.steps.Load() < goal {
-		if w.mu.Lock(); w.err != nil || time.Now().After(deadline) {
-			defer w.mu.Unlock()
-			t.Fatalf("%d steps are acknowledged, want %d; error: %v", w.steps.Load(), goal, w.err)
-		}
+	var steps progress
+	for goal := w.steps.Load() + more; w.steps.Load() < goal; {
+		w.mu.Lock()
+		err := w.err
 		w.mu.Unlock()
+		if err != nil || steps.stalled(w.steps.Load(), patience) {
+			t.Fatalf("the steps have stopped at %d, want %d; error: %v", w.steps.Load(), goal, err)
+		}
 		wait(10 * time.Millisecond)
 	}
 }

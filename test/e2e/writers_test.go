@@ -100,6 +100,7 @@ func (w *writer) check(ctx context.Context, c *client.Client) error {
 // TestWritersSurviveKills kills and restarts single nodes, and finally all nodes at once, while
 // clients write. No acknowledged step is lost.
 func TestWritersSurviveKills(t *testing.T) {
+	t.Parallel()
 	s := startServers(t, 3, "--shards", "4")
 	c := s.dial()
 	applyText(t, s, pingPong)
@@ -119,7 +120,7 @@ func TestWritersSurviveKills(t *testing.T) {
 			writers[i].play(ctx, c)
 		}()
 	}
-	seed := uint64(time.Now().UnixNano())
+	seed := runSeed
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range kills {

@@ -37,7 +37,7 @@ func OnlyOnce(t testing.TB) {
 	t.Helper()
 	if raceDetector && !enabled() {
 		test, _, _ := strings.Cut(t.Name(), "/")
-		t.Skipf("NOT TESTED: races; in its package, run SPEX_TEST_LONG=1 go test -race -run '^%s$'", test)
+		t.Skipf("not under the race detector by default: in its package, run SPEX_TEST_LONG=1 go test -race -run '^%s$'", test)
 	}
 	Only(t)
 }

@@ -45,17 +45,32 @@ func prepare(settings []string) (*Server, error) {
 		}
 		s.Bin = filepath.Dir(found[len(found)-1])
 	}
-	addrs, err := freeport.Addresses(1)
-	if err != nil {
-		return nil, err
-	}
-	if _, s.Port, err = net.SplitHostPort(addrs[0]); err != nil {
+	var err error
+	if s.Port, err = freePort(); err != nil {
 		return nil, err
 	}
 	if s.dir, err = os.MkdirTemp("", "spex-postgres-"); err == nil && os.Geteuid() == 0 {
 		err = os.Chown(s.dir, nobody, nobody)
 	}
 	return s, err
+}
+
+// freePort returns a port that is free on 127.0.0.1, where the server listens, and that no other server of this process has had.
+func freePort() (string, error) {
+	for {
+		addrs, err := freeport.Addresses(1)
+		if err != nil {
+			return "", err
+		}
+		_, port, _ := net.SplitHostPort(addrs[0]) // never fails for the address of a listener
+		l, err := net.Listen("tcp", "127.0.0.1:"+port)
+		if err == nil {
+			return port, l.Close()
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			return "", err
+		}
+	}
 }
 
 // New starts an empty server with wal_level=logical, and without fsync. A setting is NAME=VALUE.

@@ -1,0 +1,97 @@
+//go:build e2e && linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/client"
+)
+
+// TestReleasedHaltEndsWithTheUpgrade lets 7907e0d halt a shard by retiring a version whose instances are on disk. This build must
+// serve every instance from the same directories, and retire the next version without a halt.
+func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
+	t.Parallel()
+	released := filepath.SplitList(os.Getenv(releasedBinaries))
+	halting := slices.IndexFunc(released, func(path string) bool { return strings.HasSuffix(path, "7907e0d") })
+	if halting < 0 {
+		t.Skipf("NOT RUN: %s does not name the program of 7907e0d", releasedBinaries)
+	}
+	s := newServers(t, 3, "--shards", "1", "--spec-versions", "1")
+	start := func(program string) {
+		for _, nd := range s.nodes {
+			nd.binary = program
+			s.start(nd)
+		}
+		for _, nd := range s.nodes {
+			s.awaitReady(nd, time.Minute)
+		}
+	}
+	stop := func() { // a node that stops takes a checkpoint
+		for _, nd := range s.nodes {
+			s.terminate(nd, time.Minute)
+		}
+	}
+	apply := func(version int) {
+		applyText(t, s, fmt.Sprintf("{name: parcel, model: specification, transitions: [[packed, send, sent]], transition_timeout: %dd}", version))
+	}
+
+	start(released[halting])
+	apply(1)
+	const instances = 1200 // of 8 kB: the log is cut, so a replica cannot rebuild itself
+	c, label := s.dial(), strings.Repeat("x", 8000)
+	for i := range instances {
+		if _, err := c.Init(t.Context(), "parcel", fmt.Sprint(i), client.WithMeta(map[string]string{"label": label})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stop()
+	start(released[halting])
+	apply(2)
+	s.spex("spec", "migrate", "parcel")
+	waitUntil(t, "two halts", 2*time.Minute, func() bool { return s.halts() >= 2 })
+	stop()
+
+	before := s.halts()
+	start(binary)
+	s.awaitAgreement(time.Minute)
+	stop()
+	start(binary)
+	apply(3)
+	s.spex("spec", "migrate", "parcel")
+	waitUntil(t, "the end of version 2", 2*time.Minute, func() bool {
+		return strings.Contains(s.startSpex("spec", "get", "parcel", "--version", "2").wait().stderr, "version 2")
+	})
+	s.spex("instance", "transition", "0", "send")
+	s.awaitAgreement(time.Minute)
+	whole := 0
+	for in, err := range s.dial().List(t.Context(), client.ListFilter{}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if in.GetMeta()["label"] == label && in.GetSpecVersion() == 3 {
+			whole++
+		}
+	}
+	if halts := s.halts() - before; whole != instances || halts > 0 {
+		t.Errorf("%d of %d instances are whole, and this build has halted %d times", whole, instances, halts)
+	}
+}
+
+// halts counts the halts of replicas in the logs.
+func (s *servers) halts() (n int) {
+	for _, nd := range s.nodes {
+		log, err := os.ReadFile(filepath.Join(s.dir, nd.name+".log"))
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		n += strings.Count(string(log), "the group halts on this node")
+	}
+	return n
+}
