@@ -3,7 +3,7 @@
 TOOL := go tool -modfile=tools/go.mod
 HTTP := ../transport/httpapi
 
-.PHONY: help build test race e2e lint generate docs tidy demo ci release
+.PHONY: help build test race e2e lint generate docs tidy demo ci full release
 
 help: ## list the shortcuts
 	@grep -E '^[a-z0-9]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -14,14 +14,14 @@ build: ## build ./spex
 demo: ## run a cluster with a demo in this terminal
 	go run ./cmd/spex dev --demo
 
-test: ## run the tests
-	go test ./...
+test: ## run go test ./... with the seed and the build cache of the gate
+	STEPS=test .ci/run
 
 race: ## run the tests that lead to goroutines under the race detector
-	STEPS=race .ci/run
+	.ci/full full-race
 
-e2e: ## run the end-to-end tests, about half an hour
-	go test -tags e2e -count=1 -timeout 2h ./test/e2e/ -v
+e2e: ## run the end-to-end tests of the gate
+	STEPS=e2e .ci/run
 
 lint: ## gofmt, go vet, staticcheck, buf lint
 	gofmt -l .
@@ -45,6 +45,9 @@ tidy: ## tidy both modules
 
 ci: ## run every check that a change must pass
 	.ci/run
+
+full: ## run all other tests, with a new seed
+	.ci/full
 
 release: ## build archives and checksums for Linux, macOS and Windows into dist/
 	.ci/release

@@ -19,11 +19,11 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          - {name: lint, steps: format docs modules workflows reference protobuf vet staticcheck}
           - {name: test, steps: test long}
-          - {name: lint, steps: format modules build reference vet staticcheck protobuf workflows vulnerabilities}
-          - {name: race, steps: race}
-          - {name: e2e, steps: e2e sdk postgres}
-          - {name: compatibility, steps: install compatible released}
+          - {name: race, steps: race postgres}
+          - {name: e2e, steps: sdk e2e}
+          - {name: compatibility, steps: compatible released install upgrade}
           - {name: chart, steps: chart}
           - {name: browser, steps: browser}
     steps:
@@ -37,3 +37,11 @@ jobs:
       - run: .ci/run
         env:
           STEPS: ${{ matrix.steps }}
+          SPEX_CI_LOGS: ${{ runner.temp }}/logs
+      - if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.name }}
+          path: |
+            ${{ runner.temp }}/logs
+            !${{ runner.temp }}/logs/*/work

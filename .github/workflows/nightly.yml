@@ -1,33 +1,33 @@
-# Runs what is too slow for each change: fuzzing guided by coverage, and the whole rolling upgrade from each release.
+# Runs the parts of .ci/full in parallel jobs, each with a new seed.
 name: Nightly
 on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+  workflow_call:
 permissions:
   contents: read
 jobs:
-  fuzz:
+  full:
+    name: ${{ matrix.part }}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          cache: fuzz
-      - run: .ci/run
-        env:
-          STEPS: fuzz
-      - if: failure()
-        uses: actions/upload-artifact@v4
-        with:
-          name: fuzz-findings
-          path: "**/testdata/fuzz/"
-  upgrade:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          - full-test
+          - full-e2e
+          - full-failpoints
+          - full-chaos
+          - full-broken
+          - full-upgrade
+          - full-postgres
+          - full-race
+          - full-race-slow
+          - fuzz
+          - kubernetes
+          - vulnerabilities
     steps:
       - uses: actions/checkout@v5
         with:
@@ -35,7 +35,15 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          cache: upgrade
-      - run: .ci/compatible upgrade
+          cache: ${{ matrix.part }}
+      - run: .ci/full "$PART"
         env:
-          SPEX_TEST_LONG: "1"
+          PART: ${{ matrix.part }}
+          SPEX_CI_LOGS: ${{ runner.temp }}/logs
+      - if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.part }}
+          path: |
+            ${{ runner.temp }}/logs
+            !${{ runner.temp }}/logs/*/work

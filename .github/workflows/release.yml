@@ -1,4 +1,4 @@
-# Publishes the archives of a tag that passes CI.
+# Publishes the archives of a tag that passes the gate and the full run.
 name: Release
 on:
   push:
@@ -8,8 +8,10 @@ permissions:
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
+  full:
+    uses: ./.github/workflows/nightly.yml
   release:
-    needs: ci
+    needs: [ci, full]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

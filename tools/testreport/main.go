@@ -1,10 +1,11 @@
 // Command testreport shortens the output of go test -json, and says what was not tested.
 //
-//	go test -json ./... | testreport [-show REGEXP] [-elsewhere REGEXP]
+//	go test -json ./... | testreport [-show REGEXP] [-elsewhere REGEXP] [-seed SEED] [-repeat COMMAND]
 //
 // It prints the result of each package, and all output of tests that fail or do not end. It prints a line that begins with
 // NOT TESTED for each test that logs these words, and for each that is skipped. A skip does not count if its reason has the
-// words "nothing to test", or matches -elsewhere. The exit status is 1 if no test has run or been skipped.
+// words "nothing to test", or matches -elsewhere. The last lines name each failed test, its seed and the command that repeats it.
+// The exit status is 1 if no test has run or been skipped.
 package main
 
 import (
@@ -28,8 +29,11 @@ type report struct {
 	out             io.Writer
 	show, elsewhere *regexp.Regexp // nil matches nothing
 	// held has the output of the tests that have not ended, by package.
-	held  map[string][]event
-	tests int
+	held map[string][]event
+	// running has the tests that have begun, and neither ended nor paused, by package.
+	running  map[string][]string
+	tests    int
+	failures failures
 }
 
 func main() {
@@ -42,15 +46,19 @@ func main() {
 	}
 	flag.Func("show", "also print the lines that match this `regexp`", pattern(&r.show))
 	flag.Func("elsewhere", "a `regexp` for the reasons of skips whose tests another command runs", pattern(&r.elsewhere))
+	seed := flag.String("seed", "unknown", "the `seed` of the run")
+	repeat := flag.String("repeat", "go test", "the `command` of the run, with its environment and without its packages")
 	flag.Parse()
-	if err := r.read(os.Stdin); err != nil {
+	err := r.read(os.Stdin)
+	r.failures.summarize(r.out, *seed, *repeat)
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "testreport:", err)
 		os.Exit(1)
 	}
 }
 
 func (r *report) read(in io.Reader) error {
-	r.held = map[string][]event{}
+	r.held, r.running = map[string][]event{}, map[string][]string{}
 	for dec := json.NewDecoder(in); dec.More(); {
 		var e event
 		if err := dec.Decode(&e); err != nil {
@@ -61,7 +69,12 @@ func (r *report) read(in io.Reader) error {
 			fmt.Fprint(r.out, e.Output)
 		case "output":
 			r.add(e)
+		case "run", "cont":
+			r.running[e.Package] = append(r.running[e.Package], e.Test)
+		case "pause":
+			r.stop(e)
 		case "pass", "skip", "fail":
+			r.stop(e)
 			r.end(e)
 		}
 	}
@@ -84,8 +97,17 @@ func (r *report) add(e event) {
 	}
 }
 
+func (r *report) stop(e event) {
+	r.running[e.Package] = slices.DeleteFunc(r.running[e.Package], func(test string) bool { return test == e.Test })
+}
+
 // end reports on a test, or on a package with all that is left of it.
 func (r *report) end(e event) {
+	if e.Test == "" && e.Action == "fail" { // a crash or the time limit has ended these tests
+		for _, test := range slices.Backward(r.running[e.Package]) {
+			r.end(event{Action: "fail", Package: e.Package, Test: test})
+		}
+	}
 	var lines []string
 	r.held[e.Package] = slices.DeleteFunc(r.held[e.Package], func(o event) bool {
 		own := e.Test == "" || o.Test == e.Test
@@ -98,6 +120,9 @@ func (r *report) end(e event) {
 		delete(r.held, e.Package)
 	} else {
 		r.tests++
+	}
+	if e.Action == "fail" {
+		r.failures.add(failure{e.Package, e.Test, lines})
 	}
 	said, marked := "no reason is given", false
 	for _, line := range lines {
@@ -120,8 +145,7 @@ func (r *report) end(e event) {
 }
 
 func (r *report) notTested(e event, reason string) {
-	name := strings.TrimSpace(strings.TrimPrefix(e.Package, "github.com/spexio/spex/") + " " + e.Test)
-	fmt.Fprintf(r.out, "%s: %s: %s\n", mark, name, strings.TrimSpace(strings.Replace(reason, mark+": ", "", 1)))
+	fmt.Fprintf(r.out, "%s: %s: %s\n", mark, nameOf(e.Package, e.Test), strings.TrimSpace(strings.Replace(reason, mark+": ", "", 1)))
 }
 
 func matches(pattern *regexp.Regexp, line string) bool {

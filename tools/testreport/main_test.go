@@ -20,8 +20,13 @@ func TestReport(t *testing.T) {
 			func TestSilent(t *testing.T) { t.SkipNow() }
 			func TestVoid(t *testing.T) { t.Skip("nothing to test: a generator") }
 			func TestLater(t *testing.T) { t.Skip("runs at night") }`,
-		"bad":    `func TestWrong(t *testing.T) { t.Log("the cause"); t.Error("the effect") }`,
-		"killed": `func TestEnds(t *testing.T) { t.Log("last words"); go panic("crash"); select {} }`,
+		"bad": `func TestWrong(t *testing.T) { t.Log("the cause"); t.Error("the effect") }
+			func TestTable(t *testing.T) {
+				t.Run("it's a/b (1)", func(t *testing.T) { t.Error("the reason"); for range 50 { t.Log("n1.log> a server") } })
+				t.Run("fine", func(t *testing.T) {})
+			}`,
+		"killed": `func TestWaits(t *testing.T) { t.Parallel() }
+			func TestEnds(t *testing.T) { t.Log("last words"); go panic("crash"); select {} }`,
 		"broken": `func TestBuild(t *testing.T) { unknown() }`,
 	} {
 		files[name+"/a_test.go"] = &fstest.MapFile{Data: []byte("package p\nimport \"testing\"\n" + tests)}
@@ -47,6 +52,32 @@ func TestReport(t *testing.T) {
 	}
 	if strings.Contains(out.String(), "chatter") || strings.Count(out.String(), mark) != 4 || t.Failed() {
 		t.Errorf("the report is\n%s", &out)
+	}
+	checkSummary(t, r.failures, cmd.Dir)
+}
+
+// checkSummary runs each command of the summary, which must fail as its test did, and run no other test.
+func checkSummary(t *testing.T, all failures, dir string) {
+	var summary strings.Builder
+	all.summarize(&summary, "7", "go test -v -vet=off")
+	reasons := map[string]string{
+		"m/bad TestWrong": "the effect", "m/bad TestTable/it's_a/b_(1)": "the reason", "m/killed TestEnds": "panic: crash", "m/broken": "build failed",
+	}
+	named := regexp.MustCompile(`FAILED: (.*), with the seed 7. Repeat it:\n(.*)`).FindAllStringSubmatch(summary.String(), -1)
+	if len(named) != len(reasons) {
+		t.Fatalf("the summary is\n%s", &summary)
+	}
+	for _, match := range named {
+		reason, ok := reasons[match[1]]
+		if !ok || !strings.Contains(summary.String(), reason) {
+			t.Fatalf("the summary has no reason for %s:\n%s", match[1], &summary)
+		}
+		repeat := exec.Command("sh", "-c", match[2])
+		repeat.Dir = dir
+		out, err := repeat.CombinedOutput()
+		if err == nil || !bytes.Contains(out, []byte(reason)) || bytes.Contains(out, []byte("--- PASS")) {
+			t.Errorf("%s: %v\n%s", match[2], err, out)
+		}
 	}
 }
 
