@@ -66,7 +66,7 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 	apply(3)
 	s.spex("spec", "migrate", "parcel")
 	waitUntil(t, "the end of version 2", 2*time.Minute, func() bool {
-		return strings.Contains(s.startSpex("spec", "get", "parcel", "--version", "2").wait().stderr, "version 2")
+		return strings.Contains(s.startSpex("spec", "get", "parcel", "--version", "2").wait().stderr, "there is no version 2")
 	})
 	s.spex("instance", "transition", "0", "send")
 	s.awaitAgreement(time.Minute)
