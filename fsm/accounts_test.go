@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -31,7 +32,7 @@ func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
 }
 
 func TestRefusalsFillNoMemory(t *testing.T) {
-	const steps = 12 * ledger.MaxNamed
+	steps := long.Pick(5*ledger.MaxNamed+50, 12*ledger.MaxNamed) // more than either limit
 	for name, vary := range map[string]func(i int, cmd *statev1.Command){
 		"identifiers":    func(int, *statev1.Command) {},
 		"namespaces":     func(i int, cmd *statev1.Command) { cmd.GetStep().Key.Namespace = fmt.Sprint("n", i) },

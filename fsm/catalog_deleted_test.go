@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -142,15 +143,16 @@ func TestOnlyLaterDecisionsOutlastAForgottenSpecification(t *testing.T) {
 // Tests with a namespace each apply and delete more specifications than the catalog can have at a time.
 func TestTheCatalogStopsGrowingWithDeletedSpecifications(t *testing.T) {
 	const round = 500
+	specs, memos := MaxDeletions+long.Pick(1, 6)*round, long.Pick(MaxMemos+50, 3*MaxMemos)
 	w := newForgetful(t)
 	name := func(i int) string { return fmt.Sprintf("test-%06d", i) }
-	for from := 0; from < MaxDeletions+6*round; from += round {
+	for from := 0; from < specs; from += round {
 		for i := from; i < from+round; i++ {
 			version := w.apply(name(i), 0)
 			if i < MaxDeletions && version != 1 {
 				t.Fatalf("specification %d begins with version %d", i, version)
 			}
-			if i < 3*MaxMemos {
+			if i < memos {
 				w.do(&statev1.Command{Kind: &statev1.Command_SetMemo{SetMemo: &statev1.SourceMemo{Namespace: name(i), Source: "shop", Specs: []string{"order"}, Revision: 1}}})
 			}
 			w.delete(name(i))
@@ -161,7 +163,7 @@ func TestTheCatalogStopsGrowingWithDeletedSpecifications(t *testing.T) {
 		}
 	}
 	w.reload()
-	w.want("the newest memo", len(w.c.Memos(name(3*MaxMemos-1), "shop")), 1)
+	w.want("the newest memo", len(w.c.Memos(name(memos-1), "shop")), 1)
 	w.want("the note of the first", w.c.Decision(name(0), "order", "") != nil, false)
 	if version := w.apply(name(0), 0); version < 2 {
 		t.Errorf("the first specification gets the number %d again", version)
