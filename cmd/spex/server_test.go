@@ -32,14 +32,13 @@ func startServer(t *testing.T) *server.Server {
 	t.Helper()
 	timing := shard.LAN()
 	timing.Refused = 5 * time.Millisecond // a lone node need not wait for another leader
-	begun := time.Now()
 	s, err := server.Start(server.Config{
 		Name: "n1", ClusterName: "demo", DataDir: t.TempDir(), Version: "v9.8.7",
 		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
 		Expect: 1, Shards: 1, Replicas: 1, Timing: timing,
 		// On a busy machine, too, the answer to a step has its verdict.
 		JudgeBudget: time.Minute,
-		Hooks:       server.Hooks{Now: func() time.Time { return serverEpoch.Add(time.Since(begun)) }},
+		Hooks:       newServerClock(serverEpoch).drive(server.Hooks{}),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -21,12 +21,13 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/test/inproc"
 )
 
 var (
-	waysSeed  = flag.Int("ways.seed", 1, "the first seed of TestEveryWayInFindsTheSame")
+	waysSeed  = flag.Int("ways.seed", int(seed.First()), "the first seed of TestEveryWayInFindsTheSame")
 	waysSeeds = flag.Int("ways.seeds", 0, "how many seeds TestEveryWayInFindsTheSame tries; 0 means a few")
 )
 
@@ -78,6 +79,7 @@ func TestEveryWayInFindsTheSame(t *testing.T) {
 func startLoneNode(t *testing.T) *inproc.Cluster {
 	return inproc.Start(t, inproc.Options{Nodes: 1, Replicas: 1, Shards: 2, Loopback: true, Configure: func(_ int, cfg *server.Config) {
 		cfg.HTTPListen, cfg.Timing.Refused = "127.0.0.1:0", 5*time.Millisecond // a lone node need not wait for another leader
+		cfg.Hooks = newServerClock(time.Now()).drive(cfg.Hooks)
 	}})
 }
 
@@ -219,6 +221,7 @@ func (p *trip) replay() {
 
 // post is a program that reports its steps with their times, and says nothing else about time.
 func (p *trip) post() {
+	p.use(startLoneNode(p.T)) // its gate moves the clock, which the other ways must not notice
 	p.apply()
 	send := func(path string, body any) {
 		text, err := json.Marshal(body)
