@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 var (
 	simSeeds = flag.Int("sim.seeds", 0, "how many schedules the deterministic simulation runs; 0 means 27, or 100 in the long form")
-	simFrom  = flag.Uint64("sim.from", 1, "the first schedule to run; choose a number far from 1 for schedules that have never run")
+	simFrom  = flag.Uint64("sim.from", seed.First(), "the first schedule to run; choose a number far from 1 for schedules that have never run")
 	simSeed  = flag.Uint64("sim.seed", 0, "run only this schedule, and print what happens; 0 means the schedules from sim.from on")
 	simSteps = flag.Int("sim.steps", 300, "how many things happen in a schedule before the faults end")
 )
@@ -134,6 +135,9 @@ func TestDeterministicSimulation(t *testing.T) {
 		}
 	}
 	t.Logf("replicas moved on purpose: %v; others: %v", totals[true], totals[false])
+	if *simFrom != 1 {
+		return // a few schedules have most of the rare events, so others may miss a floor by chance
+	}
 	for moves, floors := range simFloors {
 		for what, floor := range floors {
 			if got := totals[moves][what]; seeds >= 100 && *simSteps >= 300 && got < floor*seeds/100 {
@@ -172,7 +176,8 @@ func report(t *testing.T, w *world) {
 // TestSimulationIsDeterministic runs each schedule twice. The same must happen both times,
 // or no failure could be reproduced.
 func TestSimulationIsDeterministic(t *testing.T) {
-	for seed := uint64(1); seed <= uint64(long.Pick(4, 20)); seed++ {
+	for i := range long.Pick[uint64](4, 20) {
+		seed := *simFrom + i
 		a, b := simulate(t, seed, *simSteps, true, unbroken), simulate(t, seed, *simSteps, true, unbroken)
 		if a.sum.Sum64() == b.sum.Sum64() {
 			continue

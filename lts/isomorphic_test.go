@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // permuted is the system with its states in another order.
@@ -109,7 +111,7 @@ func TestMinimalSystemsAreEquivalentIfIsomorphic(t *testing.T) {
 
 // Larger systems have choices that only deeper looks tell apart.
 func TestIsomorphicOfLargerSystems(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range seed.Range(60) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		n := 20 + r.IntN(200)
 		var b Builder

@@ -13,6 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // listOp is an operation on the list: a put of a value, or a read of its length.
@@ -188,7 +189,7 @@ func (f *faults) check(final []string) {
 }
 
 func TestLinearizableUnderFaults(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range seed.Range(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				c := newFormed(t, smallSnapshots, "a", "b", "c")

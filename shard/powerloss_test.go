@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -350,7 +351,7 @@ var powerSeeds = flag.Int("power-seeds", 4, "seeds of the test of power losses")
 // disks are slow. No acknowledged command is lost, and none takes effect twice.
 func TestPowerLossLosesNoAnswer(t *testing.T) {
 	long.Only(t)
-	for seed := range uint64(*powerSeeds) {
+	for seed := range seed.Range(*powerSeeds) {
 		if faults := loseAtRandom(t, seed, false); len(faults) > 0 {
 			t.Errorf("seed %d: %v", seed, faults)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 const ingestedSpec = `name: job
@@ -112,8 +113,8 @@ func anyDiscoverySession(s session, rounds int) {
 		"state: e.status", "action: e.did", "state: e.status, action: e.did", "state: e.status, from: e.old",
 		"state: e.status, begins: e.new", "action: e.did, begins: e.new", "state: e.status, action: e.did, from: e.old, begins: e.new",
 	}
-	for seed := range rounds * len(steps) {
-		r := rand.New(rand.NewPCG(uint64(seed), 0))
+	for seed := range seed.Range(rounds * len(steps)) {
+		r := rand.New(rand.NewPCG(seed, 0))
 		states, lines := map[int]string{}, ""
 		for range 5 + r.IntN(30) {
 			job, status := r.IntN(8), []string{"start", "a b", "*", "true", "x: #y"}[r.IntN(5)]
@@ -122,7 +123,7 @@ func anyDiscoverySession(s session, rounds int) {
 			states[job] = status
 		}
 		s.sh.stdin, s.sh.env["SPEX_NAMESPACE"] = lines, fmt.Sprint("seed-", seed)
-		s.writeMapping(steps[seed%len(steps)])
+		s.writeMapping(steps[seed%uint64(len(steps))])
 		s.says("spec discover m.yaml --out job.yaml", 0)
 		s.says("spec apply job.yaml", 0)
 		s.says("ingest m.yaml --fail-on-deviation", 0, "!refused", "!bad")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -13,7 +14,7 @@ import (
 // Counts from which some steps were withdrawn equal those that never had them, and an earlier copy stays as it was.
 func TestAWithdrawnStepLeavesNoCount(t *testing.T) {
 	spec, pay := Spec{"default", "order"}, model.Transition{From: "new", Action: "pay", To: "paid"}
-	for seed := range uint64(50) {
+	for seed := range seed.Range(50) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		got, want := Counts{}, Counts{}
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()

@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/seed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -227,7 +228,7 @@ func (s *script) markAfter(sink source.Sink) {
 }
 
 func TestTheBooksBalance(t *testing.T) {
-	for seed := range uint64(24) {
+	for seed := range seed.Range(24) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { checkBooks(t, []string{ofLines, ofTables}[seed%2], seed) })
 		})

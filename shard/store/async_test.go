@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // heldDisk is a disk whose syncs of Pebble's log wait while it is held.
@@ -135,7 +136,7 @@ func TestHungSyncOfAnAsynchronousAppendIsFatal(t *testing.T) {
 // Asynchronous appends survive a power loss as far as they were reported as synced.
 func TestPowerLossKeepsAsynchronousAppends(t *testing.T) {
 	long.Only(t)
-	for seed := range uint64(4) {
+	for seed := range seed.Range(4) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		dir, o, fs := t.TempDir(), opts(t), vfs.NewCrashableMem()
 		o.FS, o.markStep = fs, 100

@@ -14,6 +14,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 const (
@@ -167,9 +169,9 @@ func TestSIGKILLDuringAppends(t *testing.T) {
 	for _, id := range crashGroups {
 		told[id] = &acked{term: map[uint64]uint64{}}
 	}
-	total := 0
+	total, rnd := 0, rand.New(rand.NewPCG(seed.First(), 0))
 	for round := range *killRounds {
-		lines := runAndKill(t, dir, 20+rand.IntN(400), told)
+		lines := runAndKill(t, dir, 20+rnd.IntN(400), told)
 		total += lines
 		s, err := Open(dir, opts(t))
 		if err != nil {
@@ -278,7 +280,7 @@ func TestAnotherProcessFindsTheDirectoryInUse(t *testing.T) {
 // Power loss: a random part of the data that Pebble had not synced is gone. SIGKILL
 // does not test that, because the kernel keeps the written data.
 func TestPowerLossKeepsWhatWasAcknowledged(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range seed.Range(8) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		dir := t.TempDir()
 		fs := vfs.NewCrashableMem()

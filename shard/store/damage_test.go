@@ -16,11 +16,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 var (
 	damageRounds = flag.Int("damage-rounds", 0, "places that are damaged in each file and manner; 0 means 1, or 3 in the long form")
-	damageSeed   = flag.Uint64("damage-seed", 1, "seed of the places")
+	damageSeed   = flag.Uint64("damage-seed", seed.First(), "seed of the places")
 )
 
 // damaged is a directory with a catalog, and a shard with a snapshot and a log of

@@ -16,11 +16,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 var (
 	markRuns = flag.Int("mark-runs", 2, "runs of the test that crashes at operations of the file system")
-	markSeed = flag.Uint64("mark-seed", 1, "seed of its first run")
+	markSeed = flag.Uint64("mark-seed", seed.First(), "seed of its first run")
 )
 
 // world is a data directory whose power fails. The log store and the marks are on a

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/transport/rpc"
@@ -244,7 +245,7 @@ func TestARelayWorksWithTLS(t *testing.T) {
 // that is ready serves, the leaders stay, and no acknowledged step is lost.
 func TestFirewalls(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(long.Pick(2, 6)) {
+	for seed := range seed.Range(long.Pick(2, 6)) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) { playFirewalls(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
 
 var (
-	oracleSeed  = flag.Int("oracle.seed", 1, "the first seed of the TestOracle tests; a failure has its seed in the name of the specification")
+	oracleSeed  = flag.Int("oracle.seed", int(seed.First()), "the first seed of the TestOracle tests; a failure has its seed in the name of the specification")
 	oracleSeeds = flag.Int("oracle.seeds", 0, "how many seeds each TestOracle test tries; 0 means a few")
 )
 
@@ -36,7 +37,7 @@ var (
 	learnedEvents = []string{"learned: ok", "learned: new", "learned: unclear", "learned: forbidden", "learned: accepted", "learned: unknown action"}
 )
 
-// wantEvents fails if the default seeds leave out a kind of event.
+// wantEvents fails if the seeds from 1 on leave out a kind of event. Other seeds may do so by chance.
 func wantEvents(t *testing.T, occurred map[string]int, kinds []string) {
 	t.Helper()
 	t.Log(occurred)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
@@ -26,7 +27,7 @@ import (
 var (
 	outageSeeds  = flag.Int("outages.seeds", 0, "how many schedules TestRollingOutages runs; 0 means 2, or 12 in the long form")
 	outageSerial = flag.Bool("outages.serial", false, "run them one after the other, so that -failfast stops at the first failure")
-	outageFrom   = flag.Uint64("outages.from", 1, "the first of these schedules")
+	outageFrom   = flag.Uint64("outages.from", seed.First(), "the first of these schedules")
 )
 
 // burst is how many entries a shard gets in each outage. A log keeps at least 128, so the node that is away needs a copy.

@@ -8,7 +8,7 @@ import (
 // dice make all choices of one seed.
 type dice struct{ *rand.Rand }
 
-func newDice(seed int) dice { return dice{rand.New(rand.NewPCG(uint64(seed), 0))} }
+func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0))} }
 
 func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
 

@@ -1,22 +1,22 @@
 package order
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"iter"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 var seedCount = flag.Int("order.seeds", 0, "how many seeds each test plays, if not the usual number")
 
-func seeds(usual int) int {
-	if *seedCount > 0 {
-		return *seedCount
-	}
-	return usual
+func seeds(usual int) iter.Seq[uint64] {
+	return seed.Range(cmp.Or(*seedCount, usual))
 }
 
 // mustMeet has the cases without which the seeds of a kind of evidence prove too little.
@@ -41,7 +41,7 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 			}
 			t.Log(seen)
 			for _, c := range mustMeet[e] {
-				if played >= usual[e] && seen[fmt.Sprint(e, ": ", c)] == 0 {
+				if seed.IsDefault() && played >= usual[e] && seen[fmt.Sprint(e, ": ", c)] == 0 {
 					t.Errorf("no seed has met the case %q", c)
 				}
 			}
@@ -49,7 +49,7 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 	}
 }
 
-func playOnMachines(t *testing.T, seed int, e evidence, seen coverage) {
+func playOnMachines(t *testing.T, seed uint64, e evidence, seen coverage) {
 	d := newDice(seed)
 	p := newPlay(t, d, newMachines(t, d), seen)
 	var lengths []int

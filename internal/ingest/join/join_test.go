@@ -15,6 +15,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/spec"
 )
 
@@ -286,7 +287,7 @@ func (w *world) churn(rng *rand.Rand) {
 
 func TestStepsAreTheFactsThatEachCommitMakesTrue(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(12) {
+	for seed := range seed.Range(12) {
 		rng, r := rand.New(rand.NewPCG(seed, 41)), newRig(t, shop)
 		if seed%3 == 0 {
 			r.joiner.spillBytes = 300
@@ -339,7 +340,7 @@ func TestStepsAreTheFactsThatEachCommitMakesTrue(t *testing.T) {
 }
 
 func TestThePastIsThatOfTheSnapshot(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range seed.Range(6) {
 		rng, r := rand.New(rand.NewPCG(seed, 42)), newRig(t, shop)
 		r.begin()
 		for id := range 3 { // the order 3 has no row that the reading still meets

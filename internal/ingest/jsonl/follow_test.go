@@ -17,6 +17,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // world is a log with its writer, its rotation and its follower. Files get their times from the fake clock.
@@ -142,7 +143,7 @@ func (w *world) check(gaps int) {
 }
 
 func TestEveryLineOnceInOrder(t *testing.T) {
-	for seed := range uint64(long.Pick(12, 200)) {
+	for seed := range seed.Range(long.Pick(12, 200)) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			w.restart()

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 var shapeCount = flag.Int("shapes", 300, "how many shapes of tables TestThePrintedSQLBreaksNoWrite tries")
@@ -59,7 +60,7 @@ func designs(version int) []design {
 	all = slices.DeleteFunc(all, func(d design) bool {
 		return d.generated == "" && (d.need.Column == "g" || strings.Contains(d.key+d.publication, ", g)")) || d.layout == "plain" && strings.Contains(d.publication, "leaf")
 	})
-	rand.New(rand.NewPCG(1, 2)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	rand.New(rand.NewPCG(seed.First(), 2)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 

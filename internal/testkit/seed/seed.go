@@ -4,6 +4,7 @@ package seed
 
 import (
 	"fmt"
+	"iter"
 	"os"
 	"strconv"
 )
@@ -21,3 +22,17 @@ func First() uint64 {
 	}
 	return first
 }
+
+// Range returns n seeds for a test that counts from 0: they begin at First() - 1.
+func Range(n int) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i := range uint64(n) {
+			if !yield(First() - 1 + i) {
+				return
+			}
+		}
+	}
+}
+
+// IsDefault reports whether the run has the seed of the gate. Only then may a test demand that its seeds meet a rare case.
+func IsDefault() bool { return First() == 1 }

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/testkit/seed"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -17,7 +18,7 @@ var epoch = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 
 // TestACourseLosesNothingAndStaysSmall compares courses, and their sums, with the plain list of the times.
 func TestACourseLosesNothingAndStaysSmall(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range seed.Range(20) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var whole Course
 		var halves [2]Course

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 func at(time int64) Step { return Step{Time: time, NotAfter: time, Tolerance: 10} }
@@ -72,7 +74,7 @@ func TestArrange(t *testing.T) {
 
 // With distinct times, the order does not depend on how the steps arrive, also where causes contradict the times.
 func TestTheArrivalDecidesOnlyTies(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range seed.Range(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var steps []Step
 		for i, time := range rng.Perm(2 + rng.IntN(10)) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 func randomKey(r *rand.Rand) string {
@@ -81,7 +82,7 @@ func compare(t *testing.T, r *rand.Rand, store kv.Reader, want content) {
 
 // TestStoresAgreeWithAMap is the suite of kv.Store, for both implementations.
 func TestStoresAgreeWithAMap(t *testing.T) {
-	for seed := range uint64(long.Pick(1, 10)) {
+	for seed := range seed.Range(long.Pick(1, 10)) {
 		t.Run(fmt.Sprint("memory/", seed), func(t *testing.T) {
 			agreeWithAMap(t, seed, kv.NewMemory(), func(s kv.Store, _ int) kv.Store {
 				clone, err := s.(*kv.Memory).Clone()
