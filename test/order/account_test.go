@@ -80,6 +80,16 @@ func (a *account) mayTakeArrivalOrder(e, other *event) bool {
 	return a.evidence == byTimes && e.number != 0 && other.number != 0 && e.stamp.Sub(other.stamp).Abs() <= a.tolerance
 }
 
+// hasWrongClock reports whether an event claims to be older than the beginning, and no cause puts it before another one. It then counts
+// as within the tolerance.
+func (a *account) hasWrongClock(e, other *event) bool {
+	cause, waits := a.causes[other]
+	if a.evidence != byCauses || waits && cause == e.number {
+		return false
+	}
+	return a.log[0].stamp.Sub(e.stamp) > a.tolerance
+}
+
 func (a *account) arrivedBefore(e, other *event) bool {
 	return slices.Index(a.arrived, e) < slices.Index(a.arrived, other)
 }

@@ -126,11 +126,13 @@ func (i *inspection) checkUnknownOrder(followed []*event, byTime verdict) {
 	swapped := false
 	for at, e := range followed {
 		for _, later := range followed[at+1:] {
-			if !i.isBefore(later, e) {
+			laterAudit := later.action == "audit" && later.number > e.number // the audits share a moment
+			if laterAudit || !i.isBefore(later, e) {
 				continue
 			}
 			swapped = true
-			if !i.mayTakeArrivalOrder(e, later) || !i.arrivedBefore(e, later) {
+			doubtful := i.mayTakeArrivalOrder(e, later) || i.hasWrongClock(later, e)
+			if !doubtful || !i.arrivedBefore(e, later) {
 				i.fail("#%d stands before #%d against the evidence", e.number, later.number)
 			}
 		}
