@@ -24,7 +24,7 @@ func TestOutagesSeeBrokenBuilds(t *testing.T) {
 	}
 	for what, finding := range outageBreaks {
 		t.Run(string(what), func(t *testing.T) {
-			cmd := exec.Command(program, "-test.run=^TestRollingOutages$", "-test.failfast", "-outages.seeds=100", "-outages.serial")
+			cmd := exec.Command(program, "-test.run=^TestRollingOutages$", "-test.failfast", "-outages.from=1", "-outages.seeds=100", "-outages.serial")
 			cmd.Env = append(os.Environ(), broken.Env+"="+string(what))
 			out, err := cmd.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), finding) {
