@@ -14,7 +14,7 @@ import (
 const Newest = 10
 
 // Released is the level of the newest release.
-const Released = 9
+const Released = 10
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -115,7 +115,7 @@ const (
 	When = 9
 )
 
-// Level 10 is not released yet.
+// Level 10 came with 7907e0d.
 const (
 	// Forget: the machines forget a deleted specification once nothing needs it.
 	Forget = 10
