@@ -21,9 +21,16 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// The release b5c8301 has done two rounds of work, with snapshots in the first, and written what dump returned.
+// Each release has done two rounds of work, with snapshots in the first, and written what dump returned. The directory of 7907e0d has
+// its state on disk, and was copied while it was open, so the second round is only in its log.
 func TestDirectoryOfARelease(t *testing.T) {
-	archive := must(zip.OpenReader("testdata/b5c8301.zip"))(t)
+	for _, release := range []string{"b5c8301", "7907e0d"} {
+		t.Run(release, func(t *testing.T) { continueDirectoryOf(t, release) })
+	}
+}
+
+func continueDirectoryOf(t *testing.T, release string) {
+	archive := must(zip.OpenReader("testdata/" + release + ".zip"))(t)
 	defer archive.Close()
 	top := t.TempDir()
 	check(t, os.CopyFS(top, archive))
