@@ -30,19 +30,17 @@ rules:
 // TestRollingUpgradeLeavesBackupsWorking: a scheduled job still runs the command of an earlier release, against a cluster that has
 // what this command does not know. Its backups are whole.
 func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
-	released := filepath.SplitList(os.Getenv(releasedBinaries))
-	if len(released) == 0 {
-		t.Skipf("NOT RUN: %s names no program of a released version", releasedBinaries)
-	}
+	t.Parallel()
+	released := releasedPrograms(t)
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1")
 	fillWithLaterRecords(s)
 	want := laterRecords(s)
 	for _, old := range released {
 		t.Run(filepath.Base(old), func(t *testing.T) {
-			help := startCommand(t, old, os.Environ(), "--help").wait()
-			if help.code == 0 && !strings.Contains(help.stdout, "backup") {
+			if !hasCommand(t, old, "backup") {
 				t.Skip("nothing to test: the release has no backups")
 			}
+			level := checkBackupForARollback(t, old)
 			target := t.TempDir()
 			for range 2 {
 				if r := startCommand(t, old, os.Environ(), "backup", "create", target, "--keep", "1", "--addr", s.nodes[0].client).wait(); r.code != 0 {
@@ -53,7 +51,10 @@ func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
 				t.Errorf("--keep 1 has left %v, %v", kept, err)
 			}
 			r := startCommand(t, old, os.Environ(), "backup", "verify", target).wait()
-			if feature.Released < fsm.FeatureLevel && (r.code == 0 || !strings.Contains(r.stderr, "use a later release")) {
+			if level == fsm.FeatureLevel && r.code != 0 {
+				t.Errorf("the released spex backup verify refuses a backup of its own level: %s%s", r.stdout, r.stderr)
+			}
+			if level < fsm.FeatureLevel && (r.code == 0 || !strings.Contains(r.stderr, "use a later release")) {
 				t.Errorf("the released spex backup verify does not ask for an upgrade: %s%s", r.stdout, r.stderr)
 			}
 			fresh := startServers(t, 1, "--shards", "1", "--replicas", "1")
@@ -62,7 +63,6 @@ func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
 			if got := laterRecords(fresh); !slices.Equal(got, want) {
 				t.Errorf("the restored cluster has\n%q, want\n%q", got, want)
 			}
-			checkBackupForARollback(t, old)
 		})
 	}
 }
@@ -132,22 +132,14 @@ func laterRecords(s *servers) (facts []string) {
 }
 
 // checkBackupForARollback: until the upgrade is finished, the earlier release can still verify what a new server sends.
-func checkBackupForARollback(t *testing.T, old string) {
-	t.Setenv("SPEX_HOLD_UPGRADES", "true")
+// It returns the feature level of the release.
+func checkBackupForARollback(t *testing.T, old string) uint32 {
 	s := newServers(t, 1, "--shards", "1", "--replicas", "1")
+	s.startRelease(old, holdUpgrades)
 	nd := s.nodes[0]
-	nd.binary = old
-	s.start(nd)
-	s.awaitReady(nd, time.Minute)
-	s.terminate(nd, 30*time.Second)
-	nd.binary = ""
-	s.start(nd)
-	s.awaitReady(nd, time.Minute)
+	s.replaceProgram(nd, binary)
 	c := s.dial()
-	status, err := c.Status(t.Context(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	level := s.featureLevel()
 	def := &typesv1.Specification{Name: "bell", InitialState: "on", Transitions: []*typesv1.Transition{{From: "on", Action: "ring", To: "on"}}}
 	if _, err := c.ApplySpecification(t.Context(), def); err != nil {
 		t.Fatal(err)
@@ -155,7 +147,7 @@ func checkBackupForARollback(t *testing.T, old string) {
 	if _, err := c.Init(t.Context(), "bell", "erased"); err != nil {
 		t.Fatal(err)
 	}
-	if status.GetFeatureLevel() >= feature.Erasure { // it leaves a kind of record that needs a carrier
+	if level >= feature.Erasure { // it leaves a kind of record that needs a carrier
 		if _, err := c.Erase(t.Context(), client.EraseFilter{IDs: []string{"erased"}}); err != nil {
 			t.Fatal(err)
 		}
@@ -166,4 +158,5 @@ func checkBackupForARollback(t *testing.T, old string) {
 			t.Errorf("the released spex %s, before the upgrade is finished: %s%s", strings.Join(args[:2], " "), r.stdout, r.stderr)
 		}
 	}
+	return level
 }

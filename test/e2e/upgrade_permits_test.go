@@ -122,16 +122,24 @@ func (p *permits) round() {
 }
 
 // load reports steps until stop is called. No other method may be called meanwhile.
-func (p *permits) load() (stop func()) {
-	ctx, cancel := context.WithCancel(p.t.Context())
+func (p *permits) load() (stop func()) { return keepCalling(p.t, p.round) }
+
+// keepCalling calls f at once, and then ten times a second at most. Stop calls it a last time.
+func keepCalling(t *testing.T, f func()) (stop func()) {
+	f()
+	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	work.Go(func() {
-		for ctx.Err() == nil && !p.t.Failed() {
-			p.round()
+		for ctx.Err() == nil && !t.Failed() {
+			f()
 			wait(100 * time.Millisecond)
 		}
 	})
-	return func() { cancel(); work.Wait() }
+	return func() {
+		cancel()
+		work.Wait()
+		f()
+	}
 }
 
 // checkStored checks that the histories have the verdicts of the responses.

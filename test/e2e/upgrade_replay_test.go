@@ -16,28 +16,13 @@ import (
 // TestRollingUpgradeUnderAReplay replays a log again and again, while three servers are upgraded from the newest release, split
 // their shards, and lose one node for good. Every replay has the counts of an undisturbed one, and every step stays.
 func TestRollingUpgradeUnderAReplay(t *testing.T) {
-	released := filepath.SplitList(os.Getenv(releasedBinaries))
-	if len(released) == 0 {
-		t.Skipf("NOT RUN: %s names no program of a released version", releasedBinaries)
-	}
+	t.Parallel()
+	released := releasedPrograms(t)
 	s := newServers(t, 3, "--shards", "2")
-	for _, nd := range s.nodes {
-		nd.binary = released[len(released)-1]
-		s.start(nd)
-	}
-	for _, nd := range s.nodes {
-		s.awaitReady(nd, time.Minute)
-	}
+	s.startRelease(released[len(released)-1])
 	r := newReplays(s)
 	for _, nd := range s.nodes {
-		r.during("the upgrade of "+nd.name, func() {
-			if code := s.terminate(nd, 30*time.Second); code != 0 {
-				t.Errorf("node %s ended with status %d", nd.name, code)
-			}
-			nd.binary = ""
-			s.start(nd)
-			s.awaitReady(nd, time.Minute)
-		})
+		r.during("the upgrade of "+nd.name, func() { s.replaceProgram(nd, binary) })
 	}
 	r.during("the splits", func() { s.spex("cluster", "shards", "4", "--wait") })
 	lost := s.busiest()
