@@ -250,13 +250,7 @@ func picture(t *testing.T, s *servers, v *drill.Verdict) {
 // writes waits until this many more writes are acknowledged.
 func (r *drillRun) writes(more int64) {
 	r.t.Helper()
-	var writes progress
-	for goal := r.w.Acknowledged() + more; r.w.Acknowledged() < goal; {
-		if writes.stalled(r.w.Acknowledged(), 90*time.Second) {
-			r.t.Fatalf("the writes have stopped at %d, want %d", r.w.Acknowledged(), goal)
-		}
-		wait(20 * time.Millisecond)
-	}
+	awaitCount(r.t, "the acknowledged writes", r.w.Acknowledged()+more, 90*time.Second, r.w.Acknowledged)
 }
 
 // split splits shards until there are so many.

@@ -71,13 +71,7 @@ func (l *chaosLoad) observe(_ context.Context, e *client.Event) error {
 // awaitOperations waits until the round has enough operations, however slow the machine is. At most half of them are writes.
 func (l *chaosLoad) awaitOperations(t *testing.T) {
 	t.Helper()
-	var writes progress
-	for 2*l.w.Acknowledged() < chaosOperations {
-		if writes.stalled(l.w.Acknowledged(), recovery) {
-			t.Fatalf("the writes have stopped at %d", l.w.Acknowledged())
-		}
-		wait(20 * time.Millisecond)
-	}
+	awaitCount(t, "the acknowledged writes", chaosOperations/2, recovery, l.w.Acknowledged)
 }
 
 // end stops the clients and waits for their last answers. It may be called twice.

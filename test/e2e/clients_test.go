@@ -20,17 +20,11 @@ const clientSale = "{name: sale, model: specification, transitions: [[unpaid, pa
 
 // TestClients runs the same scenarios against the clients of all languages.
 func TestClients(t *testing.T) {
-	installed := os.Getenv("SPEX_E2E_CLIENTS")
-	if installed == "" {
-		t.Skip("SPEX_E2E_CLIENTS does not name the installed clients: run STEPS=sdk .ci/run")
-	}
+	t.Parallel()
+	drivers := driverCommands(t)
 	web := freePorts(t, 1)[0]
 	s := startServers(t, 1, "--shards", "2", "--replicas", "1", "--http-listen", web)
-	for language, command := range map[string][]string{
-		"go":         {"env", driverProgram + "=1", os.Args[0]},
-		"typescript": {"node", filepath.Join(installed, "driver.mjs")},
-		"python":     {filepath.Join(installed, "venv/bin/python"), filepath.Join(installed, "driver.py")},
-	} {
+	for language, command := range drivers {
 		scenarios := map[string]func(*clientScene){
 			"kills": (*clientScene).kills, "outage": (*clientScene).outage, "details": (*clientScene).details,
 			"verdicts": (*clientScene).verdicts, "exit": (*clientScene).exit, "tls": (*clientScene).tls,

@@ -122,16 +122,6 @@ func (s *servers) spaceStatus() (st spaceStatus) {
 	return st
 }
 
-// waitUntil polls until a condition holds.
-func waitUntil(t *testing.T, what string, patience time.Duration, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !cond(); wait(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %v in vain for %s", patience, what)
-		}
-	}
-}
-
 // diskLoad begins instances, one after the other, and counts the answers.
 type diskLoad struct {
 	stop context.CancelFunc

@@ -338,14 +338,14 @@ func (s *servers) startSpex(args ...string) *command {
 
 func startSpex(t *testing.T, env []string, args ...string) *command {
 	t.Helper()
-	if len(args) > 1 && args[0] == "drill" && strings.HasPrefix(args[1], "--") { // otherwise it draws a seed
-		args = slices.Concat([]string{"drill", "--seed", fmt.Sprint(runSeed)}, args[1:])
-	}
 	return startCommand(t, binary, env, args...)
 }
 
 func startCommand(t *testing.T, program string, env []string, args ...string) *command {
 	t.Helper()
+	if len(args) > 1 && args[0] == "drill" && strings.HasPrefix(args[1], "--") { // otherwise it draws a seed
+		args = slices.Concat([]string{"drill", "--seed", fmt.Sprint(runSeed)}, args[1:])
+	}
 	c := &command{cmd: exec.Command(program, args...)}
 	c.cmd.Env, c.cmd.Stdout, c.cmd.Stderr = env, &c.stdout, &c.stderr
 	if err := c.cmd.Start(); err != nil {
@@ -435,21 +435,4 @@ func (s *servers) awaitAgreement(patience time.Duration) {
 		}
 		wait(100 * time.Millisecond)
 	}
-}
-
-// wait sleeps. Tests need it to poll other processes, whose clocks they cannot control.
-func wait(d time.Duration) { <-time.After(d) }
-
-// A progress tells a count that has stopped from one that is slow, as on a busy machine.
-type progress struct {
-	count   int64
-	changed time.Time
-}
-
-// stalled reports whether the count has been the same in all calls for longer than patience.
-func (p *progress) stalled(count int64, patience time.Duration) bool {
-	if count != p.count || p.changed.IsZero() {
-		p.count, p.changed = count, time.Now()
-	}
-	return time.Since(p.changed) > patience
 }

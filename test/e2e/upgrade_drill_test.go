@@ -84,10 +84,9 @@ func (d *openDrill) look() {
 func (d *openDrill) awaitSteps() {
 	d.t.Helper()
 	d.look()
-	goal := d.steps + 100
-	waitUntil(d.t, "steps of the drill", 2*time.Minute, func() bool {
+	awaitCount(d.t, "the steps of the drill", int64(d.steps)+100, time.Minute, func() int64 {
 		d.look()
-		return d.steps >= goal
+		return int64(d.steps)
 	})
 }
 

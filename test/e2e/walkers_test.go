@@ -143,16 +143,14 @@ func (w *walkers) send(ctx context.Context, id string, i int64, step knownStep) 
 // await waits until this many more steps are acknowledged. patience is for each step.
 func (w *walkers) await(t *testing.T, more int64, patience time.Duration) {
 	t.Helper()
-	var steps progress
-	for goal := w.steps.Load() + more; w.steps.Load() < goal; {
+	awaitCount(t, "the acknowledged steps", w.steps.Load()+more, patience, func() int64 {
 		w.mu.Lock()
-		err := w.err
-		w.mu.Unlock()
-		if err != nil || steps.stalled(w.steps.Load(), patience) {
-			t.Fatalf("the steps have stopped at %d, want %d; error: %v", w.steps.Load(), goal, err)
+		defer w.mu.Unlock()
+		if w.err != nil {
+			t.Fatal(w.err)
 		}
-		wait(10 * time.Millisecond)
-	}
+		return w.steps.Load()
+	})
 }
 
 // end stops the walkers and waits for their last answers.

@@ -1,4 +1,4 @@
-//go:build e2e && linux
+//go:build e2e
 
 package e2e
 
@@ -18,21 +18,12 @@ import (
 // serve every instance from the same directories, and retire the next version without a halt.
 func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 	t.Parallel()
-	released := filepath.SplitList(os.Getenv(releasedBinaries))
+	released := releasedPrograms(t)
 	halting := slices.IndexFunc(released, func(path string) bool { return strings.HasSuffix(path, "7907e0d") })
 	if halting < 0 {
 		t.Skipf("NOT RUN: %s does not name the program of 7907e0d", releasedBinaries)
 	}
 	s := newServers(t, 3, "--shards", "1", "--spec-versions", "1")
-	start := func(program string) {
-		for _, nd := range s.nodes {
-			nd.binary = program
-			s.start(nd)
-		}
-		for _, nd := range s.nodes {
-			s.awaitReady(nd, time.Minute)
-		}
-	}
 	stop := func() { // a node that stops takes a checkpoint
 		for _, nd := range s.nodes {
 			s.terminate(nd, time.Minute)
@@ -42,7 +33,7 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 		applyText(t, s, fmt.Sprintf("{name: parcel, model: specification, transitions: [[packed, send, sent]], transition_timeout: %dd}", version))
 	}
 
-	start(released[halting])
+	s.startRelease(released[halting])
 	apply(1)
 	const instances = 1200 // of 8 kB: the log is cut, so a replica cannot rebuild itself
 	c, label := s.dial(), strings.Repeat("x", 8000)
@@ -52,17 +43,17 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 		}
 	}
 	stop()
-	start(released[halting])
+	s.startRelease(released[halting])
 	apply(2)
 	s.spex("spec", "migrate", "parcel")
 	waitUntil(t, "two halts", 2*time.Minute, func() bool { return s.halts() >= 2 })
 	stop()
 
 	before := s.halts()
-	start(binary)
+	s.startRelease(binary)
 	s.awaitAgreement(time.Minute)
 	stop()
-	start(binary)
+	s.startRelease(binary)
 	apply(3)
 	s.spex("spec", "migrate", "parcel")
 	waitUntil(t, "the end of version 2", 2*time.Minute, func() bool {
