@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,8 @@ func TestMake(t *testing.T) {
 			split(t, client)
 		}
 		todo = []call{{"POST", "/v1/namespaces/default/instances", fmt.Sprintf(`{"spec": "order", "id": "after %s"}`, name)}}
-		for _, c := range questions(last.Level) {
+		// The repeated requests go first here, so that the other answers describe the data as it is stored.
+		for _, c := range slices.Backward(questions(last.Level)) {
 			_, answer, err := ask(address, c)
 			if err != nil {
 				t.Fatal(err)

@@ -2,6 +2,7 @@ package golden
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -196,7 +197,8 @@ func rulesQuestions() (list []call) {
 		read("adopted", 1, `"to_state": "open"`), read("forgotten", 8, `"begins": true`), read("erased", 10, `"begins": true`))
 }
 
-// questions are the calls whose answers later releases must repeat, about data that began at a feature level.
+// questions are the calls whose answers later releases must repeat, about data that began at a feature level. Repeated
+// requests come last, since they change the counts of received steps that other answers have.
 func questions(level int) []call {
 	var list []call
 	if level >= rulesLevel {
@@ -221,8 +223,10 @@ func questions(level int) []call {
 	} {
 		list = append(list, call{"GET", "/v1/namespaces/" + path, ""})
 	}
-	return append(list, call{"GET", "/v1/cluster/settings", ""},
+	list = append(list, call{"GET", "/v1/cluster/settings", ""},
 		// The server knows the requests that it has answered.
 		call{"POST", "/v1/namespaces/default/instances", `{"spec": "order", "id": "odd", "meta": {"customer": "ann", "size": "7"}, "request_id": "begin odd"}`},
 		call{"POST", "/v1/namespaces/default/instances/odd/transitions", `{"action": "pay", "to_state": "paid", "request_id": "odd pay", "expected_seq": 2}`})
+	slices.SortStableFunc(list, func(a, b call) int { return strings.Compare(a.method, b.method) })
+	return list
 }
