@@ -1,0 +1,112 @@
+package fsm_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/tape"
+	"github.com/spexio/spex/internal/testkit/tape/replay"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// maxFailedTapes keeps the output short: one change can fail hundreds of tapes.
+const maxFailedTapes = 3
+
+// During an upgrade, replicas of two releases apply the same entries. If this test fails, they would diverge: the change that made it
+// fail must begin at a new feature level. A new recording does not help, since the release makes it.
+func TestReleasedEntriesReachTheSameStates(t *testing.T) {
+	// Each hash allocates a large buffer while the heap is small, so the collector would run all the time.
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	files, err := filepath.Glob("testdata/released/*.gob.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".gob.gz"), func(t *testing.T) {
+			r, err := tape.Load(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			entries, failed := 0, 0
+			for i, tp := range r.Tapes {
+				entries += len(tp.Entries)
+				if err := play(t, tp); err != nil {
+					t.Errorf("release %s, tape %d, from its test %s: %v", r.Release, i, tp.Test, err)
+					failed++
+				}
+				if failed == maxFailedTapes {
+					t.Fatal("the remaining tapes were not played")
+				}
+			}
+			t.Logf("release %s: %d entries on %d tapes", r.Release, entries, len(r.Tapes))
+		})
+	}
+}
+
+func TestTheNewestReleaseIsRecordedWithEveryKindOfCommand(t *testing.T) {
+	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
+	if err != nil {
+		t.Fatalf("%v: run .ci/record with the commit of the release", err)
+	}
+	if r.Level != feature.Released || len(r.Kinds) == 0 {
+		t.Fatalf("the recording is of level %d, and knows %d kinds of commands", r.Level, len(r.Kinds))
+	}
+	recorded := map[string]bool{}
+	for _, tp := range r.Tapes {
+		for _, e := range tp.Entries {
+			for _, kind := range kindsIn(decoded(t, e)) {
+				recorded[kind] = true
+			}
+		}
+	}
+	for _, kind := range r.Kinds {
+		if !recorded[kind] {
+			t.Errorf("release %s has no recorded command %s: add a test that uses it to those that .ci/record runs", r.Release, kind)
+		}
+	}
+}
+
+// play returns the first difference between this build and a tape.
+func play(t *testing.T, tp tape.Tape) error {
+	m, err := replay.Start(tp)
+	if err != nil {
+		return err
+	}
+	for _, e := range tp.Entries {
+		outcome, err := replay.Apply(m, e)
+		if err == nil && outcome != e.Outcome {
+			err = fmt.Errorf("the outcome is %q, but the release had %q", outcome, e.Outcome)
+		}
+		if err != nil {
+			entry := decoded(t, e)
+			return fmt.Errorf("entry %d with %s: %w\n%.1000s", e.Index, slices.Compact(kindsIn(entry)), err, entry)
+		}
+	}
+	return nil
+}
+
+func decoded(t *testing.T, e tape.Entry) *statev1.Entry {
+	t.Helper()
+	entry := &statev1.Entry{}
+	if err := proto.Unmarshal(e.Data, entry); err != nil {
+		t.Fatal(err)
+	}
+	return entry
+}
+
+func kindsIn(entry *statev1.Entry) (kinds []string) {
+	for _, cmd := range entry.GetCommands() {
+		m := cmd.ProtoReflect()
+		if kind := m.WhichOneof(m.Descriptor().Oneofs().ByName("kind")); kind != nil {
+			kinds = append(kinds, string(kind.Name()))
+		}
+	}
+	return kinds
+}
