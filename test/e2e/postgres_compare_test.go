@@ -118,7 +118,7 @@ func TestPostgresPaymentsThatReturnCountOnce(t *testing.T) {
 // TestPostgresCostOfComparing is a benchmark. It reports what ingest takes to adopt rows, and to compare them.
 func TestPostgresCostOfComparing(t *testing.T) {
 	if *comparedRows == 0 {
-		t.Skip("a benchmark: set -compared-rows")
+		t.Skip("nothing to test: for this benchmark, set -compared-rows")
 	}
 	d := openPartitionedShop(t, "default")
 	d.patience = time.Hour

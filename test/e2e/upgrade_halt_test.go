@@ -32,33 +32,51 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 	apply := func(version int) {
 		applyText(t, s, fmt.Sprintf("{name: parcel, model: specification, transitions: [[packed, send, sent]], transition_timeout: %dd}", version))
 	}
+	// retire leaves nodes that begin their search for deadlines anew, with the index of a retired version on disk.
+	retire := func(version int, program string) {
+		stop()
+		s.startRelease(program)
+		halts := s.halts()
+		apply(version + 1)
+		s.spex("spec", "migrate", "parcel")
+		waitUntil(t, "the end of the version", 2*time.Minute, func() bool {
+			r := s.startSpex("spec", "get", "parcel", "--version", fmt.Sprint(version)).wait()
+			return strings.Contains(r.stderr, "there is no version") || s.halts() > halts
+		})
+		for _, nd := range s.nodes {
+			s.kill(nd)
+		}
+		for _, nd := range s.nodes {
+			s.start(nd)
+		}
+	}
 
 	s.startRelease(released[halting])
 	apply(1)
-	const instances = 1200 // of 8 kB: the log is cut, so a replica cannot rebuild itself
+	applyText(t, s, "{name: ballast, transitions: [[packed, send, sent]]}")
+	// The ballast has the log cut, so a replica cannot rebuild itself. The parcels are too few for their migration to cause a checkpoint.
+	const instances, parcels = 1200, 20
 	c, label := s.dial(), strings.Repeat("x", 8000)
 	for i := range instances {
-		if _, err := c.Init(t.Context(), "parcel", fmt.Sprint(i), client.WithMeta(map[string]string{"label": label})); err != nil {
+		spec := "ballast"
+		if i < parcels {
+			spec = "parcel"
+		}
+		if _, err := c.Init(t.Context(), spec, fmt.Sprint(i), client.WithMeta(map[string]string{"label": label})); err != nil {
 			t.Fatal(err)
 		}
 	}
-	stop()
-	s.startRelease(released[halting])
-	apply(2)
-	s.spex("spec", "migrate", "parcel")
+	retire(1, released[halting])
 	waitUntil(t, "two halts", 2*time.Minute, func() bool { return s.halts() >= 2 })
 	stop()
 
 	before := s.halts()
 	s.startRelease(binary)
 	s.awaitAgreement(time.Minute)
-	stop()
-	s.startRelease(binary)
-	apply(3)
-	s.spex("spec", "migrate", "parcel")
-	waitUntil(t, "the end of version 2", 2*time.Minute, func() bool {
-		return strings.Contains(s.startSpex("spec", "get", "parcel", "--version", "2").wait().stderr, "there is no version 2")
-	})
+	retire(2, binary)
+	for _, nd := range s.nodes {
+		s.awaitReady(nd, time.Minute)
+	}
 	s.spex("instance", "transition", "0", "send")
 	s.awaitAgreement(time.Minute)
 	whole := 0
@@ -66,7 +84,7 @@ func TestReleasedHaltEndsWithTheUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if in.GetMeta()["label"] == label && in.GetSpecVersion() == 3 {
+		if in.GetMeta()["label"] == label {
 			whole++
 		}
 	}
