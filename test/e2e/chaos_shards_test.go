@@ -104,9 +104,7 @@ type splitting struct {
 // TestFailpointSplitting splits shards under the checked workload, with deadlines and a watch. At each stage of a split a
 // node dies, or is cut off; or it misses the split altogether.
 func TestFailpointSplitting(t *testing.T) {
-	t.Parallel()
 	t.Run("kill", func(t *testing.T) {
-		t.Parallel()
 		if inNetwork(t, failpointBinary) {
 			s := startSplitting(t, "kill@1", splitStages())
 			s.throughAllStages(s.reviveDead)
@@ -115,7 +113,6 @@ func TestFailpointSplitting(t *testing.T) {
 		}
 	})
 	t.Run("cut-off", func(t *testing.T) {
-		t.Parallel()
 		if skipIfShort(t); inNetwork(t, failpointBinary) {
 			s := startSplitting(t, fmt.Sprintf("sleep:%s@1", stageStall), splitStages())
 			s.throughAllStages(s.cutOffStalled)
@@ -123,7 +120,6 @@ func TestFailpointSplitting(t *testing.T) {
 		}
 	})
 	t.Run("asleep", func(t *testing.T) {
-		t.Parallel()
 		if skipIfShort(t); inNetwork(t, failpointBinary) {
 			s := startSplitting(t, fmt.Sprintf("sleep:%s@1", stageStall), []string{stageBeforePropose, stageApplied})
 			s.sleepThroughSplit()
@@ -304,6 +300,7 @@ func (s *splitting) finish() {
 	s.awaitShards()
 	s.probe.await(t, time.Now(), recovery, "the splits are done")
 	s.timers.stopAdding()
+	awaitCount(t, "the acknowledged writes", 100, recovery, s.load.w.Acknowledged)
 	s.load.end()
 	s.ready.awaitEnough()
 	s.probe.end()

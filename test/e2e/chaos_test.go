@@ -44,9 +44,8 @@ const chaosSpec = "name: probe\ninitial_state: s1\ntransitions:\n  - {from: s0, 
 
 // TestChaos runs a checked workload during faults. The seed, which is logged, determines the
 // faults: -chaos.seed repeats them. Each seed has its own process and network. -parallel sets how
-// many run at the same time.
+// many run at the same time. No other test runs meanwhile, since a round bounds the time of each recovery.
 func TestChaos(t *testing.T) {
-	t.Parallel()
 	only := onlyFault(t)
 	if inside() {
 		t.Run(fmt.Sprintf("seed=%d", *chaosSeed), func(t *testing.T) { chaosRound(t, *chaosSeed, only) })

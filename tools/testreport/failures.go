@@ -11,8 +11,9 @@ import (
 // lastLines is how many lines of a failed test the summary repeats.
 const lastLines = 40
 
-// noise matches the lines that would push the reason of a failure out of the summary: logs of servers, and the draws of rapid.
-var noise = regexp.MustCompile(`\.log> |\[rapid\] draw `)
+// noise matches the lines that would push the reason of a failure out of the summary: logs of servers, the draws of rapid, and
+// the progress of a test in another process.
+var noise = regexp.MustCompile(`\.log> |\[rapid\] draw |\| .*=== `)
 
 // A failure is a test that has failed or has not ended. test is empty if the package has failed outside its tests.
 type failure struct {
