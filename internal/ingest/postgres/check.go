@@ -106,6 +106,9 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	f.checkNeeds(s.Needs, found.tables)
 	for _, t := range found.tables {
 		f.checkIdentity(t)
+		if err := f.checkNarrowedPartitions(ctx, d, t); err != nil {
+			return nil, err
+		}
 	}
 	f.checkPublication(found.tables)
 	found.unread = f.checkUnread(found.tables)

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"fmt"
 	"slices"
 )
@@ -52,6 +53,40 @@ func (f *findings) checkIdentity(t *table) {
 			f.warn("REPLICA IDENTITY FULL of %s does not reach its partition %s, whose updates have no e.before", t, name)
 		}
 	}
+}
+
+// narrowedSQL takes a table and a publication, and finds the partitions that have a column list or a row filter of their own there.
+const narrowedSQL = `
+select nspname || '.' || relname as name from pg_publication_rel join pg_publication b on b.oid = prpubid
+  join pg_class c on c.oid = prrelid join pg_namespace n on n.oid = relnamespace
+where pubname = $2 and (pubupdate or pubdelete) and (prattrs is not null or prqual is not null)
+  and c.oid <> $1::oid and $1::oid in (select relid::oid from pg_partition_ancestors(c.oid)) order by 1`
+
+// checkNarrowedPartitions finds the partitions whose own column list or row filter makes their writes fail. That is left to a person:
+// publishing the table above them would only hide it, until the undo brings it back.
+func (f *findings) checkNarrowedPartitions(ctx context.Context, d *db, t *table) error {
+	if t.Kind != "p" || t.Published {
+		return nil
+	}
+	narrowed, err := query[struct{ Name string }](ctx, d, narrowedSQL, t.OID, f.publicationName)
+	if err != nil {
+		return fmt.Errorf("look up the published partitions of %s: %w", t, err)
+	}
+	for _, row := range narrowed {
+		partition, err := findTable(ctx, d, row.Name, f.publicationName)
+		if err != nil {
+			return err
+		}
+		if partition == nil || !partition.Published {
+			continue
+		}
+		for _, p := range partition.parts {
+			if flaw, remedy := f.flaw(partition, p); flaw != "" {
+				f.add("%s.%s %s: as it is published, every UPDATE and DELETE of it FAILS NOW. %s", p.Schema, p.Name, flaw, remedy)
+			}
+		}
+	}
+	return nil
 }
 
 // flaw says why the publication cannot send the replica identity that a part has, and what a person can do.
@@ -139,7 +174,11 @@ func (f *findings) sendStored(format string, args ...any) {
 
 // hurryStored follows sendStored if the writes of a table depend on it.
 func (f *findings) hurryStored(t *table) {
-	if f.repairs.stored && (t.Published || t.Member) {
+	sendsPart := slices.ContainsFunc(t.parts, func(p part) bool {
+		return slices.ContainsFunc(p.listings, func(l listing) bool { return l.Publication == f.publicationName })
+	})
+	sent := t.Published || t.Member || sendsPart
+	if f.repairs.stored && sent {
 		f.repairs.storedIsUrgent = true
 	}
 }

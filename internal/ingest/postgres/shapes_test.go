@@ -25,7 +25,7 @@ type design struct {
 	need                                          source.Need
 }
 
-// designs returns all combinations, in a mixed order that is always the same.
+// designs returns all combinations, in an order that depends on the seed, after those that every run tries.
 func designs(version int) []design {
 	all := []design{{}}
 	vary := func(set func(*design, string), values ...string) {
@@ -61,7 +61,19 @@ func designs(version int) []design {
 		return d.generated == "" && (d.need.Column == "g" || strings.Contains(d.key+d.publication, ", g)")) || d.layout == "plain" && strings.Contains(d.publication, "leaf")
 	})
 	rand.New(rand.NewPCG(seed.First(), 2)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all
+	return append(failingPartitions(), all...)
+}
+
+// failingPartitions returns designs whose writes fail because of how a partition is published. Few of all combinations are like that.
+func failingPartitions() []design {
+	need := source.Need{Column: "state", Place: "m.yaml:1"}
+	return []design{
+		{"nested", "stored", "primary key (id, g)", "full", "p for table leaf (id, state)", need},
+		{"partitioned", "", "primary key (id)", "default", "p for table leaf (state)", need},
+		{"partitioned", "", "primary key (id)", "default", "p for table leaf where (state <> '')", need},
+		{"nested", "", "primary key (id)", "full", "p for table middle (id, state) with (publish_via_partition_root)", need},
+		{"partitioned", "stored", "primary key (id)", "full", "p for table leaf", need},
+	}
 }
 
 func (d design) partitioned() bool { return d.layout == "partitioned" || d.layout == "nested" }
