@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 )
 
 // lookAgain is how soon a deadline that waits for a horizon is worth another search.
@@ -41,7 +41,7 @@ type deadlineSearch struct {
 
 // run returns a bug as an error, which halts the replica. The timers call it, and a panic there would end the whole node.
 func (d *deadlineSearch) run() (err error) {
-	defer panics.Recover(panics.AsBug(&err, "the search for deadlines"))
+	defer bug.Catch(&err, "the search for deadlines")
 	defer catchMalformed(&err, "the index of deadlines")
 	for _, c := range d.records.changed {
 		if !d.matters(c.soonest) {

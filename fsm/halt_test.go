@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/sys/panics"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -78,7 +79,7 @@ func TestABugInTheSearchForDeadlinesHasItsStack(t *testing.T) {
 	store.afterScan = plantedBug
 	w.s.Due(w.now.Add(2*time.Hour), 10)
 	err := w.s.Err()
-	if !errors.Is(err, panics.ErrBug) || !strings.Contains(err.Error(), "plantedBug") {
+	if !errors.Is(err, bug.Err) || !strings.Contains(err.Error(), "plantedBug") {
 		t.Fatalf("the error is %v, want a bug with its stack", err)
 	}
 	if strings.Contains(err.Error(), "cannot be read") {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -159,7 +159,7 @@ func (r *fsmAdapter) applyLocked(log *raft.Log) response {
 }
 
 func (r *fsmAdapter) applyGuarded(log *raft.Log) (results []fsm.Result, err error) {
-	defer panics.Recover(panics.AsBug(&err, "Apply"))
+	defer bug.Catch(&err, "Apply")
 	// Invariant: Raft hands over each entry once, in order of the index.
 	if applied := r.machine.Applied(); log.Index <= applied {
 		return nil, fmt.Errorf("the machine has applied index %d already", applied)

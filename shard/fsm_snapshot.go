@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 )
 
 var errAheadOfRaft = errors.New("after a start, the state on disk is still ahead of the entries that are known to be committed")
@@ -52,7 +52,7 @@ func (r *fsmAdapter) snapshotDone() {
 }
 
 func (r *fsmAdapter) pin() (view fsm.Snapshot, err error) {
-	defer panics.Recover(panics.AsBug(&err, "Snapshot"))
+	defer bug.Catch(&err, "Snapshot")
 	view = r.machine.Snapshot()
 	if view == nil {
 		return nil, errors.New("the machine returned no snapshot")
@@ -105,7 +105,7 @@ func (r *fsmAdapter) restore(rc io.ReadCloser) (size int64, err error) {
 }
 
 func (r *fsmAdapter) restoreGuarded(rd io.Reader) (err error) {
-	defer panics.Recover(panics.AsBug(&err, "Restore"))
+	defer bug.Catch(&err, "Restore")
 	return r.machine.Restore(rd)
 }
 
@@ -171,7 +171,7 @@ type pinned struct {
 // snapshot was restored after the view was pinned, Persist fails: Raft would treat the
 // view as the newest snapshot, although the log entries that follow the view are gone.
 func (p pinned) Persist(sink raft.SnapshotSink) (err error) {
-	defer panics.Recover(panics.AsBug(&err, "writing a snapshot"))
+	defer bug.Catch(&err, "writing a snapshot")
 	// A full snapshot needs no checkpoint. But with one, a restart need not read it.
 	if p.adapter.state != nil {
 		if err := p.adapter.checkpoint(); err != nil {

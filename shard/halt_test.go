@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -66,7 +66,7 @@ func TestAFollowerThatCannotApplyHaltsAlone(t *testing.T) {
 				c.put(leader, "after")
 				c.heal()
 				expectHalted(t, c, victim, "cannot apply "+value)
-				if cause := victim.group.Status().Halted; errors.Is(cause, panics.ErrBug) != (value == "panic:poison") {
+				if cause := victim.group.Status().Halted; errors.Is(cause, bug.Err) != (value == "panic:poison") {
 					t.Errorf("a panic, and only a panic, is a bug: %v", cause)
 				}
 				if got := victim.machine.values(); !slices.Equal(got, []string{"before"}) {

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 )
 
 // shownBytes is how much of a line FirstPanic returns. The line of a recovered panic has a whole stack.
@@ -25,7 +25,7 @@ func FirstPanic(log string) (string, error) {
 	lines := bufio.NewReader(file)
 	for {
 		line, err := lines.ReadString('\n')
-		recovered := strings.Contains(line, panics.ErrBug.Error())
+		recovered := strings.Contains(line, bug.Err.Error())
 		crashed := strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")
 		switch {
 		case recovered || crashed:

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/drillkit"
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 )
 
 // identified returns the options of a client with TLS and a token, if the servers want them.
@@ -61,7 +61,7 @@ func (s *servers) checkNoPanic() {
 		if err != nil {
 			s.t.Error(err)
 		}
-		if strings.Contains(line, panics.ErrBug.Error()) {
+		if strings.Contains(line, bug.Err.Error()) {
 			s.t.Errorf("%s has a panic: %s", log, line)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/sys/bug"
 	"github.com/spexio/spex/internal/sys/filesys"
-	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
@@ -141,7 +141,7 @@ func (m *Machine) errorOf(kind, err error) error {
 // readError tells damage, for which the owner deletes the directory, from a bug, from the data of a newer release, and from the
 // circumstances, such as too many open files.
 func (m *Machine) readError(err error) error {
-	if errors.Is(err, panics.ErrBug) {
+	if errors.Is(err, bug.Err) {
 		return err
 	}
 	intact := errors.As(err, new(syscall.Errno)) || errors.Is(err, kv.ErrClosed) || errors.Is(err, feature.ErrNewer)
@@ -209,7 +209,7 @@ func (m *Machine) after() error {
 }
 
 // Err returns why a read has failed, or the damage that the store itself has found: ErrDamaged, ErrUnavailable or
-// panics.ErrBug. From then on the shard applies nothing, and what was read from it may be wrong.
+// bug.Err. From then on the shard applies nothing, and what was read from it may be wrong.
 func (m *Machine) Err() error {
 	if err := m.shard.Err(); err != nil {
 		m.fail(err)

@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
-	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/sys/bug"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -125,11 +125,11 @@ func TestOnlyWrongBytesAreDamage(t *testing.T) {
 		fsm.ErrSnapshot:     ErrDamaged,
 		syscall.EMFILE:      ErrUnavailable,
 		feature.ErrNewer:    ErrUnavailable,
-		panics.ErrBug:       panics.ErrBug,
+		bug.Err:             bug.Err,
 	} {
 		use(t, options(t), func(m *Machine) {
 			m.fail(fmt.Errorf("read: %w", cause))
-			for _, kind := range []error{ErrDamaged, ErrUnavailable, panics.ErrBug} {
+			for _, kind := range []error{ErrDamaged, ErrUnavailable, bug.Err} {
 				if errors.Is(m.Err(), kind) != (kind == want) {
 					t.Errorf("%q became %q, want only %q", cause, m.Err(), want)
 				}

@@ -6,7 +6,6 @@
 package panics
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -17,9 +16,6 @@ import (
 
 // Message is the message of every line in the log about a recovered panic. Tests and drills fail when they find it.
 const Message = "recovered from a panic: this is a bug in Spex, and the node continues to run"
-
-// ErrBug marks a failure that neither the data nor the machine has caused. Message has the same words.
-var ErrBug = errors.New("this is a bug in Spex")
 
 // Panic is a recovered panic.
 type Panic struct {
@@ -47,13 +43,6 @@ func Recover(handle func(*Panic)) {
 		handle(value)
 	default:
 		handle(&Panic{Value: value, Stack: debug.Stack()})
-	}
-}
-
-// AsBug returns a handler for Recover that sets *err to an ErrBug with the stack. It is for work that halts a replica if it fails.
-func AsBug(err *error, work string) func(*Panic) {
-	return func(p *Panic) {
-		*err = fmt.Errorf("%w: report it with this stack, and restart the node with a release that fixes it: panic in %s: %w", ErrBug, work, p)
 	}
 }
 
