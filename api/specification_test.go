@@ -31,7 +31,7 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{ClockTolerance: durationpb.New(time.Minute)}, 10},
 		{&typesv1.Specification{ArrivalOrder: true}, 10},
 	} {
-		for level := range uint32(11) {
+		for level := range uint32(fsm.FeatureLevel + 1) {
 			err := CheckFeatures(fsm.Cluster{FeatureLevel: level}, tt.spec)
 			if refused := fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
 				t.Errorf("%v at level %d: %v", tt.spec, level, err)

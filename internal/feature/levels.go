@@ -11,7 +11,7 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 10
+const Newest = 11
 
 // Released is the level of the newest release.
 const Released = 10
@@ -151,6 +151,14 @@ const (
 	// Impact: an instance knows its deviations, and a shard counts them by release. A decision can name the release of a fix, and an
 	// owner can be assigned without a decision.
 	Impact = 10
+)
+
+// Level 11 is not released.
+const (
+	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it.
+	Reconsider = 11
+	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it.
+	CountedVersion = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
