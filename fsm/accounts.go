@@ -180,6 +180,17 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 	}
 }
 
+// countRemoved gives an outcome to a held step that is removed before its hold ends.
+func (a *accountant) countRemoved(st heldStep, outcome ledger.Outcome) {
+	if a.shard.level < feature.HeldCounted {
+		return
+	}
+	removing := a.current
+	a.current = requestNotes{principal: st.principal}
+	a.count(st.cmd, outcome)
+	a.current = removing
+}
+
 // mayComeAgain reports whether a step with an outcome can still be judged if its reporter sends it again.
 func mayComeAgain(o ledger.Outcome) bool { return o.IsRefusal() || o == ledger.NeverBegun }
 

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -64,6 +65,7 @@ func (s *Shard) loseOrphans(namespace string) {
 		}
 		for _, st := range s.unhold(h.key, func(rec *record, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
 			s.lose(s.record(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
+			s.accounts.countRemoved(st, ledger.LostStep)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -21,10 +22,14 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.now}
 	for _, in := range c.GetInstances() {
 		key := Key{e.namespace, in.GetId()}
-		if rec := s.record(key); rec != nil {
-			if !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
-				continue
-			}
+		rec := s.record(key)
+		if rec != nil && !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
+			continue
+		}
+		for _, st := range s.heldBy(key).all() {
+			s.accounts.countRemoved(st, ledger.Deleted)
+		}
+		if rec != nil {
 			begins.Hashes = append(begins.Hashes, rec.beginHashes()...)
 			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -54,8 +55,12 @@ func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
 	}
 	var others []heldStep
 	for _, st := range s.heldBy(rec.key).all() {
-		if s.level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs()) {
+		foreign := s.level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs())
+		comesAgain := sameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
+		if foreign || s.level >= feature.HeldCounted && !comesAgain {
 			others = append(others, st)
+		} else {
+			s.accounts.countRemoved(st, ledger.Repeated)
 		}
 	}
 	if s.level >= feature.ReadAgain && rec.live != nil {

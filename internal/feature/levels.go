@@ -155,6 +155,8 @@ const (
 
 // Level 11 is not released.
 const (
+	// HeldCounted: a held step that an erasure or a second reading removes has an outcome, and that reading removes only its own.
+	HeldCounted = 11
 	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it.
 	Reconsider = 11
 	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it.
