@@ -43,7 +43,7 @@ func (p *specState) doubtsOf(in *instance) doubts {
 	}
 	d.flags |= flagIf(impossible, doubtsTime)
 	for _, deadline := range in.rules.GetDeadlines() {
-		unreported := deadline.Unreported && len(deadline.Earlier) == 0
+		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
 		switch {
 		case !deadline.Overdue:
 		case deadline.Rule == rules.StateTimeout:
@@ -53,9 +53,23 @@ func (p *specState) doubtsOf(in *instance) doubts {
 		}
 	}
 	if last := in.latest(); in.timedOut == last && in.history.has(last) {
-		d.flags |= doubtsTimeout | flagIf(!in.history.at(last).timedOut, doubtsUnreportedTimeout)
+		d.flags |= doubtsTimeout | flagIf(in.stayIsUnreported(), doubtsUnreportedTimeout)
 	}
 	return d
+}
+
+// stayIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. A migration
+// or a gap carries a reported timeout to a later step.
+func (in *instance) stayIsUnreported() bool {
+	seq := in.latest()
+	for n := 0; n < MaxReplayed && in.history.has(seq); n++ {
+		st := in.history.at(seq)
+		if st.timedOut || st.t.From != in.state {
+			return !st.timedOut
+		}
+		seq = in.history.before(seq)
+	}
+	return false
 }
 
 func (p *specState) isFinal(state string) bool {
