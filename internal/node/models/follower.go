@@ -107,6 +107,9 @@ func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes [
 			// The shard installs a specification when the first instance of it begins.
 			continue
 		}
+		if r.hasForgotten(&m) && slices.Contains(m.Acknowledged, r.ID) {
+			continue
+		}
 		if st.Behind(r.Catalog, m) {
 			if err := r.extendModel(ctx, m.Key, st.ModelVersion); err != nil {
 				errs = append(errs, fmt.Errorf("extend the model of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
@@ -121,7 +124,8 @@ func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes [
 				errs = append(errs, fmt.Errorf("install the frontier table of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
 			}
 		}
-		if st.ModeRevision < m.ModeRevision {
+		// A shard that has dropped a version without ever installing it has no revision. It would refuse the mode of an absent model.
+		if st.ModeRevision < m.ModeRevision && m.Mode != typesv1.ModelMode_MODEL_MODE_ABSENT {
 			modes = append(modes, &statev1.Command{Principal: r.Principal, Kind: &statev1.Command_SetModelMode{SetModelMode: &statev1.SetModelMode{
 				Spec: m.Key.Proto(), Mode: m.Mode, ModeRevision: m.ModeRevision, ModelVersion: m.Version,
 			}}})

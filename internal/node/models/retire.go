@@ -35,7 +35,7 @@ func (r *Follower) Drops(models []fsm.ModelStatus) (cmds []*statev1.Command) {
 	var waiting *fsm.SpecKey
 	for i := range models {
 		m := &models[i]
-		if !m.Retiring {
+		if !m.Retiring || r.hasForgotten(m) {
 			continue
 		}
 		if r.Machine.Droppable(m.Key) {
@@ -48,6 +48,16 @@ func (r *Follower) Drops(models []fsm.ModelStatus) (cmds []*statev1.Command) {
 		cmds = append(cmds, r.drop(*waiting))
 	}
 	return cmds
+}
+
+// hasForgotten reports whether the shard has dropped a version so long ago that its note has expired. The catalog keeps the version
+// while other shards need it.
+func (r *Follower) hasForgotten(m *fsm.ModelStatus) bool {
+	if !m.DroppedByShard(r.ID) {
+		return false
+	}
+	_, known := r.Machine.Spec(m.Key)
+	return !known
 }
 
 func (r *Follower) drop(key fsm.SpecKey) *statev1.Command {
