@@ -66,6 +66,11 @@ func (f *faultyStore) Pin() (kv.View, error) {
 	return &faultyStore{Memory: clone, readsFail: f.readsFail}, err
 }
 
+func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
+	next := &faultyStore{Memory: kv.NewMemory()}
+	return next, fill(next)
+}
+
 // tinyBounds let a few records reach what takes thousands otherwise.
 var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, most: 5, swept: 7}
 
@@ -85,31 +90,20 @@ func mustCheckpoint(t testing.TB, s *Shard) {
 	}
 }
 
-// cachedCopy is a shard with a store, and with the log that it needs after a crash.
-type cachedCopy struct {
-	*Shard
-	store      *faultyStore
-	cacheBytes int64
-}
-
-type loggedEntry struct {
-	index uint64
-	data  []byte
-}
-
 // cachedCopies follow another shard with room for no record, one, and all.
 type cachedCopies struct {
 	t      *testing.T
 	rt     *rapid.T
-	copies []*cachedCopy
-	log    []loggedEntry
+	copies []*StoredCopy
 }
 
 func newCachedCopies(t *testing.T, rt *rapid.T) cachedCopies {
 	c := cachedCopies{t: t, rt: rt}
 	for _, size := range []int64{0, 1000, math.MaxInt32} {
-		one := &cachedCopy{store: &faultyStore{Memory: kv.NewMemory()}, cacheBytes: size}
-		c.reopen(one)
+		one, err := NewStoredCopy(1, size)
+		if err != nil {
+			t.Fatal(err)
+		}
 		c.copies = append(c.copies, one)
 	}
 	return c
@@ -122,24 +116,8 @@ func (c *cachedCopies) shards() (list []*Shard) {
 	return list
 }
 
-// reopen forgets what a copy has in memory, and applies the log after its checkpoint.
-func (c *cachedCopies) reopen(one *cachedCopy) {
-	one.Shard = mustOpen(c.t, one.store, one.cacheBytes)
-	one.records.bounds = tinyBounds
-	for _, e := range c.log {
-		if e.index <= one.Applied() {
-			continue
-		}
-		if _, err := one.ApplyUnread(e.index, e.data); err != nil {
-			c.rt.Fatal(err)
-		}
-	}
-}
-
-// apply applies an entry, and then perhaps takes a checkpoint, fails to, or crashes. After a failed checkpoint a shard is as it is
-// during one.
+// apply applies an entry, and then perhaps takes a checkpoint, fails to, or crashes.
 func (c *cachedCopies) apply(index uint64, data []byte, want []Result, wantHash [sha256.Size]byte) {
-	c.log = append(c.log, loggedEntry{index, data})
 	for _, one := range c.copies {
 		got, err := one.Apply(index, data)
 		if err != nil {
@@ -150,20 +128,8 @@ func (c *cachedCopies) apply(index uint64, data []byte, want []Result, wantHash 
 				c.rt.Fatalf("entry %d, command %d, cache of %d bytes: got %s, want %s", index, i, one.cacheBytes, describe(got[i]), describe(want[i]))
 			}
 		}
-		switch event := rapid.IntRange(0, 7).Draw(c.rt, "storage"); event {
-		case 0, 1, 2:
-			mustCheckpoint(c.t, one.Shard)
-			if one.CachedBytes() > one.cacheBytes {
-				c.rt.Fatalf("a cache of %d bytes has %d", one.cacheBytes, one.CachedBytes())
-			}
-		case 3, 4:
-			one.store.writesFail, one.store.writesLand = true, event == 3
-			if _, err := one.Checkpoint(); !errors.Is(err, errDisk) {
-				c.rt.Fatalf("a checkpoint that cannot be written returns %v", err)
-			}
-			one.store.writesFail = false
-		case 5:
-			c.reopen(one)
+		if err := one.Disturb(rapid.IntRange(0, Disturbances).Draw(c.rt, "storage")); err != nil {
+			c.rt.Fatalf("entry %d: %v", index, err)
 		}
 		if hash(c.t, one.Shard) != wantHash {
 			c.rt.Fatalf("entry %d: with a cache of %d bytes the state is another", index, one.cacheBytes)

@@ -203,10 +203,12 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 				rt.Fatal(err)
 			}
 			if rapid.IntRange(0, 3).Draw(rt, "restart") == 0 {
-				c.cached.reopen(one)
+				if err := one.open(one.store()); err != nil {
+					rt.Fatal(err)
+				}
 			}
 		}
-		if got, want := identifiersIn(t, one.store), identifiersIn(t, restored(t, one.Shard).Store()); !maps.Equal(got, want) {
+		if got, want := identifiersIn(t, one.store()), identifiersIn(t, restored(t, one.Shard).Store()); !maps.Equal(got, want) {
 			rt.Fatalf("the store has %v, and a new one %v", got, want)
 		}
 	})
