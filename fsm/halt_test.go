@@ -72,6 +72,24 @@ func TestSearchesAfterAStoredVersionIsDropped(t *testing.T) {
 	}
 }
 
+// A seal brings a dropped version back without its definition, once the note of the drop has expired.
+func TestSearchesAfterADroppedVersionGetsAMode(t *testing.T) {
+	rest := tillEnded + byName + "transition_timeout: 1h\n"
+	w, _ := storedTills(t, rest)
+	old := w.newest
+	w.do(deleteCommand(Key{"default", "b"}, &statev1.DeleteInstance{}))
+	w.migrate(rest + "description: next\n")
+	for _, key := range []SpecKey{old, orderKey} {
+		w.now = w.now.Add(48 * time.Hour)
+		w.do(dropCommand(key))
+	}
+	w.do(modeCommand(old, sealed, 2, 0))
+	status, known := w.s.Spec(old)
+	w.want("known, installed, dropped", []bool{known, status.Installed, status.Dropped}, "[true false false]")
+	w.want("searches", searchAll(w.s, w.now), searchAll(restored(t, w.s), w.now))
+	w.want("error", w.s.Err(), "<nil>")
+}
+
 func plantedBug() { panic("planted") }
 
 func TestABugInTheSearchForDeadlinesHasItsStack(t *testing.T) {

@@ -46,8 +46,12 @@ type classKey struct {
 }
 
 // outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
-// overrides all its records, so a search has nothing to find there.
-func (c *classKey) outlives(versions map[SpecKey]*specState) bool { return versions[c.spec] == nil }
+// overrides all its records, so a search has nothing to find there. A later mode of its model brings the version back without a
+// definition.
+func (c *classKey) outlives(versions map[SpecKey]*specState) bool {
+	p := versions[c.spec]
+	return p == nil || p.definition == nil
+}
 
 // filing has the times by which the indexes have a record. class is 0 if the store does not have the record.
 type filing struct {
