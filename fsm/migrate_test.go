@@ -240,6 +240,32 @@ func TestAChangedRuleStaysUncheckedWhileItsTotalsAreUnknown(t *testing.T) {
 	w.want("unchecked", unchecked, "[covered]")
 }
 
+func TestATimeoutStaysReportedWhenAMigrationChangesItsKind(t *testing.T) {
+	const ofState, ofStep = "timeouts: {open: 2m}\n", "transition_timeout: 2m\n"
+	for old, next := range map[string]string{ofState: ofStep, ofStep: ofState} {
+		w := newTills(t, byName+old)
+		w.begin("a", "put")
+		w.wait(time.Hour)
+		w.migrate(byName + next)
+		doubt := w.s.Doubts("default", "till")[0]
+		w.want("reports, timed out, unreported, after "+old, []any{len(w.news()), doubt.TimedOut, doubt.TimeoutUnreported}, "[1 true false]")
+	}
+}
+
+func TestATrialKnowsWhichLateStepNamedItsState(t *testing.T) {
+	w := newTills(t, "  - {from: open, action: count, to: open}\n"+byName)
+	w.begin("a")
+	w.now = base.Add(time.Minute)
+	for i, text := range []string{"count", "put>open"} { // the second has happened first
+		cmd := w.command("a", text)
+		cmd.GetStep().EventTime = base.Add(time.Duration(20-10*i) * time.Second).UnixNano()
+		w.do(cmd)
+	}
+	w.want("order", w.view("a").InOrder(), "[1 3 2]")
+	_, changes := w.try("  - {from: open, action: count, to: locked}\n"+byName, 10)
+	w.want("changes", changes, "[]")
+}
+
 func TestMigratedDeadlines(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
 	w.begin("a", "put")
