@@ -291,3 +291,19 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	done.Store(true)
 	readers.Wait()
 }
+
+func TestOpenRecordsWithManyDeviationsFitTheCache(t *testing.T) {
+	const limit = 20_000
+	w, _ := storedTills(t, tillEnded+byName+"history_limit: 1\n")
+	w.s.SetCacheBytes(limit)
+	for _, id := range []string{"c", "d", "e"} {
+		w.begin(id)
+		for n := range 30 {
+			w.do(stepCommand(Key{"default", id}, numbered("wrong-", n), "open", &statev1.Step{}))
+		}
+	}
+	mustCheckpoint(t, w.s)
+	if got := w.s.CachedBytes(); got > limit {
+		t.Errorf("a cache of %d bytes has %d", limit, got)
+	}
+}
