@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
@@ -106,7 +107,11 @@ func (s *Shard) resume(res *ModeResult) {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
-			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.now + max(st.until-st.at, 0), principal: st.principal}
+			wait := max(st.until-st.at, 0)                                             // after an earlier restore, this includes the outage
+			if s.level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
+				wait = min(wait, int64(s.causeTimeout(s.record(h.key))))
+			}
+			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.now + wait, principal: st.principal}
 		}
 		s.setHeld(h.key, steps)
 	}

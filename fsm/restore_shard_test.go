@@ -3,9 +3,11 @@ package fsm
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -67,6 +69,23 @@ func TestRestoredReportsAppearAtTheEnd(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("after %v the reports are %q, want %q", end, got, want)
+		}
+	}
+}
+
+func TestASecondRestoreDoesNotLengthenAHold(t *testing.T) {
+	const outage = 72 * time.Hour
+	for level, want := range map[uint32]time.Duration{feature.HeldAnew - 1: outage + 10*time.Minute, feature.HeldAnew: 10 * time.Minute} {
+		l, s := newShardLog(t)
+		l.level = level
+		l.do(stepCommand(key1, "pay", "paid", &statev1.Step{After: []string{"missing"}}))
+		for range 2 {
+			l.now = l.now.Add(outage)
+			l.entry()
+			s.resume(&ModeResult{})
+		}
+		if got := s.Held(key1)[0].Until.Sub(l.now); got != want {
+			t.Errorf("level %d: the step waits for another %v, want %v", level, got, want)
 		}
 	}
 }

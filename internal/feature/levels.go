@@ -157,6 +157,8 @@ const (
 const (
 	// HeldCounted: a held step that an erasure or a second reading removes has an outcome, and that reading removes only its own.
 	HeldCounted = 11
+	// HeldAnew: a second restore does not add the outage before the first one to the hold of a step.
+	HeldAnew = 11
 	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it.
 	Reconsider = 11
 	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it.
