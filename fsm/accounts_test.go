@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -57,6 +58,44 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		}
 		if entries > 5*ledger.MaxNamed+1 || awaited > ledger.MaxAwaited {
 			t.Errorf("%s: %d entries await %d steps", name, entries, awaited)
+		}
+	}
+}
+
+func TestAHeldStepThatIsRemovedHasAnOutcome(t *testing.T) {
+	ofProgram := func() *statev1.Command {
+		return stepCommand(Key{"default", "a"}, "fetch", "active", &statev1.Step{Stamp: "shop"})
+	}
+	again := []*statev1.Command{readingOf("job", "", "created", 0, 1)}
+	ended := []*statev1.Command{deleteCommand(Key{"default", "a"}, &statev1.DeleteInstance{}), eraseEndedCommand(1, "default")}
+	for name, c := range map[string]struct {
+		held *statev1.Command
+		then []*statev1.Command
+		want ledger.Outcome
+	}{
+		"its instance is erased":     {ofProgram(), []*statev1.Command{eraseCommand(1, "a")}, ledger.Deleted},
+		"ended instances are erased": {ofProgram(), ended, ledger.LostStep},
+		"its source reads again":     {readingOf("job", "fetch", "active", 1, 0), again, ledger.Repeated},
+		"another source reads again": {ofProgram(), again, ledger.Held},
+	} {
+		for level, want := range map[uint32]uint64{feature.HeldCounted - 1: 0, feature.HeldCounted: 1} {
+			l, s := newShardLog(t)
+			l.level = level
+			l.do(installFile(t, "job"))
+			l.do(readingOf("job", "", "created", 0, 0))
+			c.held.GetStep().After = []string{"missing"}
+			l.do(c.held)
+			l.entry(c.then...)
+			var got uint64
+			entries, _ := s.Ledger("default", "")
+			for _, e := range entries {
+				if outcome, _ := e.Outcome(); outcome == c.want {
+					got += e.Count
+				}
+			}
+			if got != want {
+				t.Errorf("%s, level %d: %d steps are %s, want %d", name, level, got, c.want, want)
+			}
 		}
 	}
 }

@@ -41,7 +41,8 @@ func (l *life) audit() {
 		}
 	}
 	namespace := pick(l, namespaces...)
-	if diff := differences(l.readList(2, namespace), l.readList(0, namespace)); diff != "" {
+	diff := differences(l.readList(2, namespace), l.readList(0, namespace))
+	if diff != "" && l.books.exact { // after an upgrade, an index knows less about the instances that its replica has not written again
 		l.failf("the list of deviations depends on the replicas in%s", diff)
 	}
 	l.balance()

@@ -115,7 +115,7 @@ func (l *life) balance() {
 }
 
 // holdings returns what neither a split nor a restore may change.
-func (l *life) holdings() map[string]string {
+func (l *life) holdings(namespaces ...string) map[string]string {
 	all := map[string]string{}
 	for _, namespace := range namespaces {
 		for _, key := range keysOf(namespace) {
@@ -123,6 +123,23 @@ func (l *life) holdings() map[string]string {
 			all[key.ID] = fmt.Sprintln("held", len(s.Held(key)), "lost", len(s.Lost(key, nil)))
 			if v, exists := s.Instance(key); exists {
 				all[key.ID] += fmt.Sprintln(v.Spec, v.Incarnation, v.State, v.Meta, v.InOrder(), len(v.Expected())) + fmt.Sprint(v.Rules())
+			}
+		}
+		if !l.books.exact {
+			continue
+		}
+		list := l.list(l.deviations(0), namespace)
+		for _, d := range list.GetList() {
+			all[namespace+" "+d.GetId()] = fmt.Sprintln(d.GetSpec(), d.GetKind(), d.GetCount())
+		}
+		for _, b := range list.GetBlindSpots() {
+			if namespace == audited.namespace && b.GetCount() > 0 {
+				all[b.GetKind()+" "+b.GetId()] = fmt.Sprint(b.GetCount())
+			}
+		}
+		for _, c := range list.GetChecked() {
+			if namespace == audited.namespace {
+				all["checked "+c.GetSpec()] = fmt.Sprint(c.GetSteps(), c.GetInstances(), c.GetExisting())
 			}
 		}
 	}

@@ -170,7 +170,7 @@ func (l *life) divide(parent *group, split *statev1.Split) {
 	split = proto.CloneOf(split)
 	split.Voters = []string{bare.Node}
 	l.accepted(l.toShard(parent, fsm.SplitCommand(split))[0])
-	before := l.holdings()
+	before := l.holdings(namespaces...)
 	child := &group{id: split.GetChild(), memory: fsm.NewShard(), leads: parent.leads}
 	l.must(child.memory.Restore(l.bytesOf(parent.memory.Snapshot())))
 	l.must(child.memory.Divide(child.id))
@@ -181,7 +181,7 @@ func (l *life) divide(parent *group, split *statev1.Split) {
 		child.stored = append(child.stored, half)
 	}
 	l.shards = append(l.shards, child)
-	if diff := differences(l.holdings(), before); diff != "" {
+	if diff := differences(l.holdings(namespaces...), before); diff != "" {
 		l.failf("a split has changed%s", diff)
 	}
 }
@@ -192,19 +192,24 @@ func (l *life) restore() {
 		l.followSplit(l.shards[l.catalog.Splitting().GetParent()-1])
 	}
 	l.finishErasures()
-	before, dir := l.holdings(), backup.Dir(l.t.TempDir())
+	resetsTime, compared := l.level() >= feature.ResetTime && l.oneIn(4), namespaces
+	// A restore judges the steps that wait for a seal. After a reset, nothing tells whether a finding came before a deletion.
+	if resetsTime || slices.ContainsFunc(l.shards, func(g *group) bool { return g.memory.Stats().Awaiting > 0 }) {
+		compared = []string{audited.namespace}
+	}
+	before, dir := l.holdings(compared...), backup.Dir(l.t.TempDir())
 	manifest, err := backup.Create(l.t.Context(), l.forBackups(), dir, func() time.Time { return l.now }, func(int) {})
 	l.must(err)
 	l.wait()
 	opts := backup.RestoreOptions{Tokens: true, Progress: func(int) {}}
-	if l.level() >= feature.ResetTime && l.oneIn(4) {
+	if resetsTime {
 		l.now = l.now.Add(-time.Hour)
 		opts.ResetTime, opts.Force = true, true
 	}
 	l.form(pick(l, l.level(), fsm.FeatureLevel))
 	_, err = backup.Restore(l.t.Context(), l.forBackups(), dir, manifest.Name, opts)
 	l.must(err)
-	if diff := differences(l.holdings(), before); diff != "" {
+	if diff := differences(l.holdings(compared...), before); diff != "" {
 		l.failf("a restore has changed%s", diff)
 	}
 }

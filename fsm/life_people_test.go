@@ -77,9 +77,35 @@ func (l *life) introduce(w workflow) {
 		def = pick(l, earlier...).Definition
 	}
 	before, _ := l.catalog.Spec(w.namespace, w.name, 0)
-	cmd := fsm.IntroduceCommand(w.name, l.upload(api.Introduction(l.catalog, before, w.namespace, def)))
+	introduction := api.Introduction(l.catalog, before, w.namespace, def)
+	if w == audited && l.oneIn(3) {
+		l.dryRun(w, introduction)
+	}
+	cmd := fsm.IntroduceCommand(w.name, l.upload(introduction))
 	cmd.GetIntroduceSpecification().Namespace = w.namespace
 	l.toCatalog(cmd)
+}
+
+// dryRun tries a version on the histories of a shard, in memory and from a store.
+func (l *life) dryRun(w workflow, introduction *statev1.Introduction) {
+	try := func(s *fsm.Shard) map[string]string {
+		trial, err := l.catalog.Try(w.namespace, introduction)
+		l.must(err)
+		trial.Stop = func() bool { return false }
+		found := map[string]string{}
+		for after, more := "", true; more; more = after != "" {
+			after, err = trial.Run(s, after, 10, l.now, func(tried fsm.Tried) bool {
+				found[tried.ID] = fmt.Sprint(tried.Steps, tried.Undecided, len(tried.Differences), tried.Stranded, tried.Expired)
+				return true
+			})
+			l.must(err)
+		}
+		return found
+	}
+	g := l.someShard()
+	if diff := differences(try(pick(l, g.stored...).Shard), try(g.memory)); diff != "" {
+		l.failf("a dry run depends on the replica in%s", diff)
+	}
 }
 
 func (l *life) deploy() {
@@ -89,11 +115,13 @@ func (l *life) deploy() {
 		return
 	}
 	l.introduce(w)
+	if l.oneIn(2) {
+		l.migrate(w)
+	}
 }
 
 // migrate moves the instances of most shards to the newest version.
-func (l *life) migrate() {
-	w := l.someWorkflow()
+func (l *life) migrate(w workflow) {
 	newest, exists := l.catalog.Spec(w.namespace, w.name, 0)
 	if !exists {
 		return
@@ -156,10 +184,12 @@ func (l *life) triage() {
 		return
 	}
 	req := &spexv1.MarkDeviationsRequest{Namespace: namespace, Ids: []string{pick(l, lines...).GetId()}, State: pick(l, "known", "fixed", "open"), Owner: "o", Note: "n"}
+	_, err := service.Diagnose(l.t.Context(), &spexv1.DiagnoseRequest{Namespace: namespace, Id: req.Ids[0]})
+	l.must(err)
 	if req.State == "fixed" && l.level() >= feature.Senders {
 		req.Release = pick(l, "", "2")
 	}
-	_, err := service.Mark(l.t.Context(), req)
+	_, err = service.Mark(l.t.Context(), req)
 	l.must(err)
 }
 
@@ -181,6 +211,9 @@ func (l *life) erase() {
 func (l *life) administer() {
 	for range 3 {
 		cmd := example(l, func(rt *rapid.T) *statev1.Command { return fsm.DrawCatalogCommand(l.t, rt) })
+		if apply := cmd.GetApplySpecification(); apply != nil {
+			apply.Name = "legacy" // nodes send it only at feature level 1, so it never follows an introduction
+		}
 		if cmd.GetReportShard() == nil && cmd.GetChangeSettings() == nil {
 			l.toCatalog(cmd)
 		}

@@ -1,10 +1,12 @@
 package fsm_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -19,19 +21,21 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-var (
-	lifeTime   = flag.Duration("life.time", 0, "how long TestALongLife goes on with further seeds")
-	lifeShrink = flag.Bool("life.shrink", false, "after a failure of TestALongLife, leave out the events that it does not need, and print the rest")
-)
+var lifeShrink = flag.Bool("life.shrink", false, "after a failure of TestALongLife, leave out the events that it does not need, and print the rest")
 
 // Features fail where they meet. A life mixes all that programs, people and leaders do to a cluster of bare state machines, on a fake
 // clock and with the lowest limits. Nothing may halt, all replicas must give the same responses, and the books must balance.
 func TestALongLife(t *testing.T) {
 	// Each hash allocates a large buffer while the heap is small, so the collector would run all the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
-	lives, end := long.Pick[uint64](8, 24), time.Now().Add(*lifeTime)
+	lifetime, err := time.ParseDuration(cmp.Or(os.Getenv("SPEX_TEST_LIFETIME"), "0s"))
+	if err != nil {
+		t.Fatalf("SPEX_TEST_LIFETIME: %v", err)
+	}
+	lives, end := long.Pick[uint64](8, 16), time.Now().Add(lifetime)
 	seen, lived := map[string]int{}, uint64(0)
 	for n := seed.First(); n < seed.First()+lives || time.Now().Before(end); n++ {
+		before := lived
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			lived++
 			l := &life{t: t, seed: n, seen: seen}
@@ -45,6 +49,9 @@ func TestALongLife(t *testing.T) {
 			}
 			t.Errorf("%s\nshorten it with: SPEX_TEST_SEED=%d go test ./fsm -run 'TestALongLife/^%[2]d$' -life.shrink", l.failure, n)
 		})
+		if lived > 0 && lived == before { // -run has selected one life
+			break
+		}
 	}
 	t.Logf("%d lives have met %v", lived, seen)
 	if t.Failed() || lived < lives || !seed.IsDefault() {
@@ -91,7 +98,7 @@ var activities = []activity{
 	{"source", 12, (*life).reportSource},
 
 	{"deploy", 16, (*life).deploy},
-	{"migrate", 16, (*life).migrate},
+	{"migrate", 12, func(l *life) { l.migrate(l.someWorkflow()) }},
 	{"review", 24, (*life).review},
 	{"triage", 4, (*life).triage},
 	{"erase", 5, (*life).erase},
