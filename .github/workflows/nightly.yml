@@ -17,6 +17,7 @@ jobs:
       matrix:
         part:
           - full-test
+          - full-life
           - full-e2e
           - full-failpoints
           - full-chaos
