@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestALaterReadingDatesDeadlines(t *testing.T) {
@@ -77,4 +78,14 @@ func TestAMigrationAfterALaterReading(t *testing.T) {
 			w.want(limit+row, w.listed(), "[-8h, its rows]")
 		}
 	}
+}
+
+// Such a request changes nothing else, so only its dates can make the timers look at the instance.
+func TestALaterReadingWithoutAPositionDatesDeadlines(t *testing.T) {
+	w := newTills(t, tillSold+withRules(fetchSoon))
+	w.find(statev1.Observation_MODE_SNAPSHOT, "sold")
+	reading := &typesv1.Reading{Mapping: 1, RowTime: base.Add(-9 * time.Hour).UnixNano()}
+	w.do(seen("a", "sold", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Reading: reading}))
+	w.wait(time.Minute)
+	w.want("a minute later", w.listed(), "[-8h, its rows]")
 }
