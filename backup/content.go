@@ -148,7 +148,9 @@ func readContent(ctx context.Context, s Store, name string, m *Manifest, reset *
 	}
 	c.founding = slots.founding
 	for _, f := range m.Files {
-		use := func(r io.Reader) error { return slots.scanFile(r, f, visitor{other: (&shardReader{content: c}).read}) }
+		use := func(r io.Reader) error {
+			return slots.scanFile(r, f, visitor{other: (&shardReader{content: c, shard: f.Shard}).read})
+		}
 		if f.Shard == 0 {
 			use = func(r io.Reader) error {
 				b := &catalogReader{content: c}
@@ -199,6 +201,7 @@ func (c *content) seen(h *statev1.ShardHeader) {
 // shardReader reads the records of one shard.
 type shardReader struct {
 	*content
+	shard   uint32
 	current *version
 	newest  bool // the shard has the newest state of the current version so far
 	// old is set for a shard that had no ledger yet.
@@ -262,7 +265,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.loose = append(b.loose, rec)
 	case *statev1.Record_Report:
 		b.bytes -= int64(proto.Size(rec))
-		b.unsettled.take(kind.Report)
+		b.unsettled.take(b.shard, kind.Report)
 		if b.old {
 			b.oldLedger.TakeOld(kind.Report)
 		}

@@ -49,6 +49,24 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 	}
 }
 
+// The new shard withdraws the finding at the time at which the old one has reported it, and under a lower id. The machines fail the test
+// if the restore reports it.
+func TestARestoreKnowsOfAWithdrawalRightAfterASplit(t *testing.T) {
+	d := newDice(1)
+	m, g := newMachines(t, d), drawDesign(t, d, "plain", byCauses, false)
+	m.apply(g.def)
+	s := drawStory(d, g, "a", m.now(), 4)
+	tell := func(number int, action string) {
+		e := &event{number: number, action: action, stamp: m.now().Add(time.Duration(number-10) * time.Minute)}
+		m.send([]*message{{story: s, event: e, request: s.request(e)}})
+	}
+	tell(0, "")
+	tell(2, "m1")
+	m.split()
+	tell(1, "m0")
+	m.restore()
+}
+
 func playOnMachines(t *testing.T, seed uint64, e evidence, seen coverage) {
 	d := newDice(seed)
 	p := newPlay(t, d, newMachines(t, d), seen)
