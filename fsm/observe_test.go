@@ -68,6 +68,8 @@ func observerLine(a args, m *Shard) *statev1.Command {
 	case "migrate": // migrate ID SPEC:N
 		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.record(a.key(1)).spec.Version}
 		return &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: a.spec(2).Proto(), Instances: []*statev1.MigratedInstance{in}}}}
+	case "retire": // retire SPEC:N
+		return dropCommand(a.spec(1))
 	case "erase":
 		return eraseCommand(a.s.index, a.word(1))
 	case "see":

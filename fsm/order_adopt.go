@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -48,6 +49,10 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 		if old := overdueLike(a.was.rules, d); old != nil && d.Overdue {
 			d.ReportedBy = old.ReportedBy
 		}
+	}
+	if s.level >= feature.CountedVersion {
+		a.keepVersions()
+		a.withdrawEarlierViolations(rec)
 	}
 	h := &a.now.history
 	h.ownedFrom = 0
@@ -184,14 +189,7 @@ func (a *adopter) withdrawFindings() {
 		if more {
 			return
 		}
-		f := n.Finding
-		if a.was.history.has(f.Seq) { // the stored one knows its version
-			stored := a.was.history.at(f.Seq).findings.List()
-			if i := slices.IndexFunc(stored, func(o *typesv1.Finding) bool { return faultOf(o) == n.fault }); i >= 0 {
-				f = stored[i]
-			}
-		}
-		f = proto.CloneOf(f)
+		f := proto.CloneOf(cmp.Or(a.was.storedFinding(n.fault), n.Finding)) // the stored one knows its version
 		f.Withdrawn, f.Revised = true, true
 		a.takeFinding(a.versionOf(f), a.key, a.was, f, n.silent)
 		if f.Kind != rules.Unchecked {

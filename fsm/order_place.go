@@ -305,8 +305,11 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 		return nil
 	}
 	lowest := in.firstThatMayFollow()
-	clockInDoubt, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
-	if !clockInDoubt && !lateAndFaulty && !p.faultyMoment(in) {
+	if s.level >= feature.Reconsider {
+		lowest = min(lowest, in.firstThatMayBeMet())
+	}
+	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
+	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {
 		return nil
 	}
 	draft := *in
@@ -315,6 +318,26 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 		return nil
 	}
 	return s.adopt(rec, v)
+}
+
+// firstThatMayBeMet returns the first step that had missed a deadline in another order, if the step that arrived last is in time for
+// that deadline. The deadline may have been all that spoke against the other order. Without such a step, it returns the last one.
+func (in *instance) firstThatMayBeMet() uint64 {
+	h, first := &in.history, in.seq
+	happened := time.Unix(0, h.at(in.seq).when(0, 0).Time)
+	inTime := func(f *typesv1.Finding) bool {
+		return f.Revised && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
+	}
+	for seq := in.seq - 1; h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		st := h.at(seq)
+		if !st.passable() {
+			break
+		}
+		if slices.ContainsFunc(st.findings.List(), inTime) {
+			first = seq
+		}
+	}
+	return first
 }
 
 // hasLateStep reports whether one of the steps that can be judged again has arrived late.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -94,7 +95,7 @@ func (r *replay) net(what fault, silent bool) (n int) {
 }
 
 // faults returns all that a replay holds against its instance.
-func (r *replay) faults(p *specState) (list []fault) {
+func (r *replay) faults(p *specState, level uint32) (list []fault) {
 	h := &r.rec.live.history
 	for _, e := range r.events {
 		if p.forbids(h.at(e.seq)) || e.bridge != 0 && p.forbids(h.at(e.bridge)) {
@@ -105,7 +106,8 @@ func (r *replay) faults(p *specState) (list []fault) {
 		}
 	}
 	for _, f := range r.findings {
-		if f.Kind != rules.Unchecked && !f.Withdrawn {
+		metLater := level >= feature.Reconsider && f.Deadline != nil && r.net(f.fault, f.silent) <= 0
+		if f.Kind != rules.Unchecked && !f.Withdrawn && !metLater {
 			list = append(list, f.fault)
 		}
 	}

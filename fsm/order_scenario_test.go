@@ -51,6 +51,10 @@ func askOrder(a args, m *Shard) {
 		tellStory(a.s, m, a.key(1))
 	case "counts":
 		tellCounts(a.s, m, a.spec(1))
+	case "level":
+		a.s.level = uint32(a.parse(a.word(1)))
+	case "versions":
+		tellVersions(a.s, m, a.word(1))
 	default:
 		askObserver(a, m)
 	}
@@ -109,4 +113,27 @@ func tellCounts(s *scenario, m *Shard, key SpecKey) {
 			s.printf("%s: %d", what, int64(e.Count-e.Withdrawn))
 		}
 	}
+}
+
+// tellVersions prints the forbidden steps and the failed rules that each version has, less its withdrawals.
+func tellVersions(s *scenario, m *Shard, name string) {
+	var list []string
+	add := func(version uint64, what string, found, withdrawn uint64) {
+		if found != withdrawn {
+			list = append(list, fmt.Sprintf("v%d %s %d", version, what, int64(found-withdrawn)))
+		}
+	}
+	for _, d := range m.Deviations("default", name) {
+		add(d.Spec.Version, d.Transition.Action, d.Count, d.Withdrawn)
+	}
+	entries, _ := m.Ledger("default", name)
+	for _, e := range entries {
+		if e.Kind == ledger.Step {
+			add(e.Version, e.Transition.Action, e.Count, e.Withdrawn)
+		}
+	}
+	for _, r := range m.Rules("default", name) {
+		add(r.Spec.Version, r.Rule.GetName(), r.Counts.Broken+r.Counts.Overdue, r.Counts.Withdrawn)
+	}
+	s.printf("counted: [%s]", strings.Join(list, ", "))
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -46,6 +47,9 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 	o.tryMoments()
 	o.tryDoubts()
 	o.tryClocks()
+	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+		return nil
+	}
 	return &o.revision
 }
 
@@ -191,7 +195,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
 // Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replay) []fault {
-	list, s, in := r.faults(o.p), o.judge, r.rec.live
+	list, s, in := r.faults(o.p, o.judge.entry.level), o.judge, r.rec.live
 	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
 		return list
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -30,6 +31,8 @@ type scenario struct {
 	index uint64
 	now   time.Time
 	out   strings.Builder
+	// level is the feature level of the entries; 0 for the newest.
+	level uint32
 	// command returns the command for the words of a line; nil means that the line is a query.
 	command func(a args) *statev1.Command
 	ask     func(a args)
@@ -131,7 +134,7 @@ func (s *scenario) entry(cmds []*statev1.Command) {
 		s.Fatalf("restore before entry %d: %v", s.index+1, err)
 	}
 	s.index++
-	data := encode(s, s.now, cmds...)
+	data := marshal(s, &statev1.Entry{FeatureLevel: cmp.Or(s.level, FeatureLevel), TimeUnixNano: s.now.UnixNano(), Commands: cmds})
 	results, err := s.m.Apply(s.index, data)
 	again, errAgain := s.twin.Apply(s.index, data)
 	if err != nil || errAgain != nil {
@@ -206,6 +209,8 @@ func describe(r Result) string {
 		return fmt.Sprintf("prune of %s: pruned=%t", refText(v.Ref), v.Pruned)
 	case *CatalogResult:
 		return fmt.Sprintf("version %d, changed=%t, added %d, index %d", v.Version, v.Changed, v.Added, v.Index)
+	case *DropResult:
+		return fmt.Sprintf("dropped=%t", v.Dropped)
 	case []Move:
 		return fmt.Sprintf("moved from version %d, stays=%q, unchecked=%t", v[0].From, v[0].Stays, v[0].Unchecked)
 	case nil:

@@ -161,7 +161,8 @@ const (
 	HeldAnew = 11
 	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it.
 	Reconsider = 11
-	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it.
+	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it, with its
+	// violation of the run. It does not become forbidden if the version of its time allows it.
 	CountedVersion = 11
 )
 

@@ -309,7 +309,31 @@ func (m *machines) counts(spec string) (counts, []string) {
 		}
 	}
 	m.checkImpacts(spec)
+	m.checkVersions(spec)
 	return sum, []string{listed, ruled, tallied, passed, booked, unplaced, reported}
+}
+
+// checkVersions checks that no version has more withdrawals than findings. The sum over all versions would hide that.
+func (m *machines) checkVersions(spec string) {
+	net := counts{}
+	add := func(version uint64, what string, found, withdrawn uint64) {
+		net[counter{fmt.Sprint("version ", version), what}] += int64(found) - int64(withdrawn)
+	}
+	for _, g := range m.groups {
+		for _, d := range g.leader.Deviations(namespace, spec) {
+			add(d.Spec.Version, forbidden+" "+nameOf(d.Transition), d.Count, d.Withdrawn)
+			add(d.Spec.Version, consequence+" "+nameOf(d.Transition), d.Consequences.GetCount(), d.WithdrawnConsequences)
+		}
+		for _, r := range g.leader.Rules(namespace, spec) {
+			add(r.Spec.Version, "violated "+r.Rule.GetName(), r.Counts.GetBroken()+r.Counts.GetOverdue(), r.Counts.GetWithdrawn())
+			add(r.Spec.Version, "unchecked "+r.Rule.GetName(), r.Counts.GetUnchecked(), r.Counts.GetUncheckedWithdrawn())
+		}
+	}
+	for key, n := range net {
+		if n < 0 {
+			m.Fatalf("%s of %s has withdrawn what it has not counted: %s is %d", key.place, spec, key.what, n)
+		}
+	}
 }
 
 func nameOf(t model.Transition) string {
