@@ -326,7 +326,8 @@ func (in *instance) firstThatMayBeMet() uint64 {
 	h, first := &in.history, in.seq
 	happened := time.Unix(0, h.at(in.seq).when(0, 0).Time)
 	inTime := func(f *typesv1.Finding) bool {
-		return f.Revised && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
+		byOrder := f.Revised || f.Withdrawn && in.orderUnknown
+		return byOrder && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
 	}
 	for seq := in.seq - 1; h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
 		st := h.at(seq)

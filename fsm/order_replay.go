@@ -158,9 +158,10 @@ func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *stat
 	if base.LastSeq > 1 && in.history.has(base.LastSeq) {
 		latest = in.history.at(base.LastSeq).when(0, 0).Time
 	}
+	keptBack := s.keptBack(in, events)
 	for i := range events {
 		e := &events[i]
-		if place == highest {
+		if place == highest && !in.stillToPlace(keptBack, latest) {
 			in.saveIfDue(p, place)
 		}
 		kept := *in.history.at(e.seq)
@@ -202,6 +203,28 @@ func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *stat
 		in.orderUnknown = in.orderUnknown || kept.againstTimes()
 	}
 	return r
+}
+
+// keptBack returns the steps of those events that stand later than their times say, because of the clocks.
+func (s *judge) keptBack(in *instance, events []event) (list []uint64) {
+	if s.entry.level < feature.Reconsider {
+		return nil
+	}
+	for _, e := range events {
+		if in.history.at(e.seq).againstTimes() {
+			list = append(list, e.seq)
+		}
+	}
+	return list
+}
+
+// stillToPlace reports whether a replay has yet to come to a step that is kept back from before a time. No state may be saved then:
+// a replay from that state would not see that the order is unknown.
+func (in *instance) stillToPlace(keptBack []uint64, before int64) bool {
+	return slices.ContainsFunc(keptBack, func(seq uint64) bool {
+		st := in.history.at(seq)
+		return st.shift == unplaced && st.when(0, 0).Time < before
+	})
 }
 
 // planAgain is planSteps for the request of a step in a history.

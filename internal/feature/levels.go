@@ -159,7 +159,8 @@ const (
 	HeldCounted = 11
 	// HeldAnew: a second restore does not add the outage before the first one to the hold of a step.
 	HeldAnew = 11
-	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it.
+	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it. And an unknown order
+	// stays unknown where a state would be saved between its steps.
 	Reconsider = 11
 	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it, with its
 	// violation of the run. It does not become forbidden if the version of its time allows it.

@@ -1,0 +1,6 @@
+name: kiln
+model: specification
+transitions:
+  - [hot, bake, hot]
+  - [hot, close, closed]
+transition_timeout: 1m
