@@ -23,6 +23,10 @@ var (
 	ChangeModeCommand  = changeModeCommand
 	SettingsCommand    = settingsCommand
 	RegisterCommand    = registerCommand
+	PlaceCommand       = placeCommand
+	UnplaceCommand     = unplaceCommand
+	StateCommand       = stateCommand
+	ForgetCommand      = forgetCommand
 	RaiseCommand       = raiseCommand
 	SetShardsCommand   = setShardsCommand
 	BeginSplitCommand  = beginSplitCommand

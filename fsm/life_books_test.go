@@ -151,6 +151,9 @@ func (l *life) windUp() {
 	for _, namespace := range namespaces {
 		l.setWatermarks(&statev1.SetWatermarks{Remove: l.catalog.Watermarks(namespace, "")})
 	}
+	if !l.books.exact { // see feature.HeldAnew
+		l.now = l.now.AddDate(5, 0, 0)
+	}
 	l.rest()
 	for _, g := range l.shards {
 		if stats := g.memory.Stats(); stats.Awaiting+stats.Held+stats.Outbox > 0 {

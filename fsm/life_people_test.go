@@ -212,7 +212,7 @@ func (l *life) administer() {
 	for range 3 {
 		cmd := example(l, func(rt *rapid.T) *statev1.Command { return fsm.DrawCatalogCommand(l.t, rt) })
 		if apply := cmd.GetApplySpecification(); apply != nil {
-			apply.Name = "legacy" // nodes send it only at feature level 1, so it never follows an introduction
+			apply.Namespace = "legacy" // nodes send it only at feature level 1, so it never follows an introduction
 		}
 		if cmd.GetReportShard() == nil && cmd.GetChangeSettings() == nil {
 			l.toCatalog(cmd)
@@ -220,6 +220,21 @@ func (l *life) administer() {
 	}
 	note := &statev1.Note{Name: "task", Value: fmt.Append(nil, l.dice.IntN(3)), Erasure: l.catalog.Erased().Number}
 	l.toCatalog(&statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: note}})
+}
+
+// replaceNode lets a node join, take a replica, and leave for good.
+func (l *life) replaceNode() {
+	node := fmt.Sprint("n", l.dice.Uint32())
+	for _, cmd := range []*statev1.Command{
+		fsm.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: fsm.FeatureLevel}),
+		{Kind: &statev1.Command_SetPlacement{SetPlacement: &statev1.SetPlacement{Paused: proto.Bool(l.oneIn(2))}}},
+		fsm.PlaceCommand(1, node),
+		fsm.StateCommand(node, statev1.NodeState_NODE_STATE_DECOMMISSIONING),
+		fsm.UnplaceCommand(1, node),
+		fsm.ForgetCommand(node),
+	} {
+		l.toCatalog(cmd)
+	}
 }
 
 func (l *life) changeSettings() {

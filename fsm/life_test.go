@@ -104,6 +104,7 @@ var activities = []activity{
 	{"erase", 5, (*life).erase},
 	{"administer", 30, (*life).administer},
 	{"settings", 4, (*life).changeSettings},
+	{"nodes", 2, (*life).replaceNode},
 	{"upgrade", 2, (*life).upgrade},
 
 	{"wait", 60, (*life).wait},

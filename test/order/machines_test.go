@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -19,7 +20,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/ring"
 )
 
 // machines is a system of bare state machines. It does what the leaders of a cluster do.
@@ -61,20 +61,15 @@ func newMachines(t testing.TB, d dice) *machines {
 
 // form makes an empty cluster.
 func (m *machines) form(shards int) {
-	slots, err := ring.NewSlotTable(shards)
+	form, err := bare.Form(fmt.Sprint("c", m.dice.Uint32()), shards, fsm.FeatureLevel)
 	m.must(err)
 	m.catalog, m.catalogIndex, m.groups = fsm.NewCatalog(), 0, nil
-	form := &statev1.FormCluster{
-		ClusterId: fmt.Sprint("c", m.dice.Uint32()), ClusterName: "test", Shards: uint32(shards), FeatureLevel: fsm.FeatureLevel, Nodes: []*statev1.Node{{Id: "n1"}},
-	}
-	for _, r := range slots.Ranges() {
-		form.Slots = append(form.Slots, &statev1.SlotRange{First: uint32(r.First), Last: uint32(r.Last), Shard: r.Shard})
-		form.Placements = append(form.Placements, &statev1.ShardPlacement{Shard: r.Shard, Replicas: []string{"n1"}})
-		g := &group{leader: fsm.NewShard(), follower: fsm.NewShard(), slots: fsm.Slots{First: uint32(r.First), End: uint32(r.Last) + 1}}
+	m.value(m.toCatalog(form))
+	for _, slots := range m.catalog.Layout().Slots {
+		g := &group{leader: fsm.NewShard(), follower: fsm.NewShard(), slots: slots}
 		g.follower.SetCacheBytes(0)
 		m.groups = append(m.groups, g)
 	}
-	m.value(m.toCatalog(&statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: form}}))
 }
 
 func (m *machines) must(err error) {

@@ -2,19 +2,12 @@ package order
 
 import (
 	"bytes"
-	"context"
-	"io"
 	"slices"
-	"sync"
-	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/backup"
-	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/testkit/bare"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
 )
 
@@ -72,73 +65,24 @@ func (m *machines) erase(id string) {
 
 func (m *machines) restore() {
 	dir := backup.Dir(m.TempDir())
-	manifest, err := backup.Create(m.Context(), &backupAccess{machines: m}, dir, m.now, func(int) {})
+	manifest, err := backup.Create(m.Context(), m.forBackups(), dir, m.now, func(int) {})
 	m.must(err)
 	m.form(m.dice.between(1, 3))
 	m.restoring = true
 	defer func() { m.restoring = false }()
-	_, err = backup.Restore(m.Context(), &backupAccess{machines: m}, dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
+	_, err = backup.Restore(m.Context(), m.forBackups(), dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
 	m.must(err)
 }
 
-// backupAccess is the backup.Cluster of machines.
-type backupAccess struct {
-	mu       sync.Mutex // guards machines during a restore, which loads the shards at the same time
-	machines *machines
-}
-
-func (b *backupAccess) Status(context.Context, bool) (*spexv1.GetStatusResponse, error) {
-	m := b.machines
-	return &spexv1.GetStatusResponse{
-		ClusterId: m.catalog.Cluster().ID, ClusterName: "test", Shards: make([]*spexv1.ShardStatus, len(m.groups)), Time: timestamppb.New(m.clock),
-	}, nil
-}
-
-func (b *backupAccess) ReadState(_ context.Context, shard uint32, begin func() (io.Writer, error)) error {
-	w, err := begin()
-	if err != nil {
-		return err
+func (m *machines) forBackups() *bare.Cluster {
+	return &bare.Cluster{
+		Catalog: m.catalog, Shards: len(m.groups), Now: m.clock,
+		Leader: func(shard uint32) *fsm.Shard { return m.groups[shard-1].leader },
+		Propose: func(shard uint32, cmd *statev1.Command) fsm.Result {
+			if shard == 0 {
+				return m.toCatalog(cmd)
+			}
+			return m.propose(m.groups[shard-1], cmd)[0]
+		},
 	}
-	send := func(part []byte) error {
-		_, err := w.Write(part)
-		return err
-	}
-	if shard == 0 {
-		return states.Write(b.machines.catalog, send)
-	}
-	return states.Write(b.machines.groups[shard-1].leader, send)
-}
-
-func (b *backupAccess) RecordBackup(context.Context, time.Time, uint64, uint64) (*spexv1.RecordBackupResponse, error) {
-	return &spexv1.RecordBackupResponse{}, nil
-}
-
-func (b *backupAccess) Restore(_ context.Context, req *spexv1.RestoreRequest) (*spexv1.RestoreResponse, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	m := b.machines
-	shard, cmd, err := states.Command(m.catalog.Cluster(), req)
-	if err != nil {
-		return nil, err
-	}
-	var res fsm.Result
-	if shard == 0 {
-		res = m.toCatalog(cmd)
-	} else {
-		res = m.propose(m.groups[shard-1], cmd)[0]
-	}
-	if res.Err != nil {
-		return nil, res.Err
-	}
-	resp := &spexv1.RestoreResponse{}
-	if done, ok := res.Value.(*fsm.CatalogResult); ok {
-		resp.Revision = done.Version
-	}
-	for i, g := range m.groups {
-		resp.Ranges = append(resp.Ranges, &spexv1.SlotRange{FirstSlot: g.slots.First, Shard: uint32(i + 1)})
-		if r := m.catalog.Restored(); r.GetRevision() > g.leader.Restored().GetRevision() {
-			m.propose(g, &statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: r}})
-		}
-	}
-	return resp, nil
 }
