@@ -214,6 +214,43 @@ func TestElixirHasEveryFunction(t *testing.T) {
 	s.spex("model", "import", filepath.Join(e.dir, "lamp.spex"))
 }
 
+// earlierInstances begins instances as the module did up to release 7fc1694: with text only, and without event times.
+const earlierInstances = `
+ExUnit.start(autorun: false)
+import ExUnit.Assertions
+url = System.fetch_env!("SPEX_URL")
+{:ok, _} = Spex.start_link(url: url)
+for body <- [~S({"spec":"Elixir.Door","id":"{:door, 1}","meta":{"keep":"true"}}), ~S({"spec":"Elixir.Door","id":"2","meta":{}})] do
+  {:ok, {{_, 200, _}, _, _}} = :httpc.request(:post, {url <> "/v1/namespaces/default/instances", [], ~c"application/json", body}, [], [])
+end
+Spex.init_instance!(Door, 3, %{keep: false})
+
+assert Spex.transition({:door, 1}, :open, :wide) == :ok
+assert {:ok, %{specification: Door, identifier: {:door, 1}, current_state: :wide} = door} = Spex.get_instance({:door, 1})
+assert door.meta == %{"keep" => "true"}
+assert [{:open, :wide, %DateTime{}}, {:__initialisation__, :shut, %DateTime{}}] = door.transitions
+assert {:error, %{context: %{instance: %{identifier: 2}}}} = Spex.transition(2, :kick, :wide)
+
+assert_raise SpexService.Error, ~r/only as text/, fn -> Spex.delete_instances(&(!&1.meta[:keep])) end
+assert {:ok, all} = Spex.all_instances(Door)
+assert Map.new(all, &{&1.identifier, &1.meta}) == %{"{:door, 1}" => door.meta, "2" => %{}, 3 => %{keep: false}}
+for instance <- all, do: :ok = Spex.delete_instance(instance.identifier)
+assert Spex.all_instances() == {:ok, []}
+`
+
+func TestElixirReadsEarlierInstances(t *testing.T) {
+	t.Parallel()
+	s, e := startElixir(t)
+	door := filepath.Join(e.dir, "door.yaml")
+	if err := os.WriteFile(door, []byte("{name: Elixir.Door, model: specification, transitions: [[shut, open, wide]]}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.spex("spec", "apply", door)
+	if out := e.run("-r", "load.exs", "-e", earlierInstances); out != "" {
+		t.Errorf("warnings:\n%s", out)
+	}
+}
+
 // library is an application that uses the Elixir library. It has the functions that the library
 // generates for a specification.
 const library = `

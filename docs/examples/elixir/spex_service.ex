@@ -84,9 +84,12 @@ defmodule SpexService do
   @doc """
   Deletes the instances for which `filter` is true. This is not atomic: all instances are read, tested in the calling process,
   and deleted, even if they have taken a step in between. After an error, the earlier ones stay deleted.
+
+  If an instance is stored only as text, this raises an error and deletes nothing: a filter that expects terms would misjudge it.
   """
   def delete_instances(filter) when is_function(filter, 1) do
     with {:ok, all} <- read_all(nil),
+         :ok <- Enum.each(all, fn {_, stored} -> require_terms!(stored) end),
          selected = for({instance, stored} <- all, filter.(instance), do: stored),
          {:ok, []} <- collect(selected, &delete/1),
          do: :ok
@@ -193,10 +196,31 @@ defmodule SpexService do
 
   defp read(id) do
     with {:ok, [%{"instance" => stored} | _] = pages} <- pages(path(id) <> "/history", newest_first: true) do
-      {spec, id, meta} = with missing when is_atom(missing) <- Terms.unpack(stored["meta"]), do: raise(unknown_terms(stored))
+      {spec, id, meta} = terms(stored, id)
       steps = for page <- pages, step <- page["steps"], do: {Terms.atom(step["action"]), Terms.atom(step["state"]), time(step)}
       state = Terms.atom(stored["state"])
       {:ok, {%Instance{specification: spec, identifier: id, meta: meta, current_state: state, transitions: steps}, stored}}
+    end
+  end
+
+  # Earlier forms of this module stored only text, as other programs do. Such an instance keeps the identifier by which it was found.
+  @spec terms(map(), term()) :: {term(), term(), term()}
+  defp terms(stored, id) do
+    case Terms.unpack(stored["meta"]) do
+      :absent -> {Terms.atom(stored["spec"]), id, stored["meta"]}
+      :unreadable -> raise unknown_terms(stored)
+      terms -> terms
+    end
+  end
+
+  @spec require_terms!(map()) :: nil
+  defp require_terms!(stored) do
+    if Terms.unpack(stored["meta"]) == :absent do
+      message =
+        "the identifier and metadata of #{stored["id"]} are stored only as text, which a filter could misjudge. " <>
+          "Select from all_instances/0 yourself, and call delete_instance/1"
+
+      raise %Error{reason: :unknown_terms, message: message}
     end
   end
 

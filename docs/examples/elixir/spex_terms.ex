@@ -52,7 +52,7 @@ defmodule SpexService.Terms do
 
   defp searchable(_), do: %{}
 
-  @doc "The arguments of `pack/3`, or `:absent` if another program began the instance."
+  @doc "The arguments of `pack/3`, or `:absent` if another program or an earlier form of the module began the instance."
   @spec unpack(map()) :: {term(), term(), term()} | :absent | :unreadable
   def unpack(%{@key => packed}) do
     {_, _, _} = :erlang.binary_to_term(Base.decode64!(packed), [:safe])
