@@ -34,6 +34,8 @@ type content struct {
 	versions map[fsm.SpecKey]*version
 	tallies  map[specName]*statev1.TallyRecord
 	tokens   []*statev1.Record
+	// predateOrder has the versions that a shard has marked so, even one that knew only their mode.
+	predateOrder map[fsm.SpecKey]bool
 	// ledger adds up those of the shards, and decisions has the states of deviations, and the watermarks and memos of sources.
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
@@ -61,6 +63,7 @@ func newContent() *content {
 	return &content{
 		restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
 		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(), impact: impact.NewBook(),
+		predateOrder: map[fsm.SpecKey]bool{},
 	}
 }
 
@@ -93,6 +96,8 @@ type version struct {
 	key fsm.SpecKey
 	// lost is set for a version that only shards have.
 	lost bool
+	// predatesOrder is set if a shard says so, or if the restore skips the level feature.Order.
+	predatesOrder bool
 	// spec and model are those of the catalog.
 	spec  *statev1.SpecVersionRecord
 	model *statev1.CatalogModelRecord
@@ -218,6 +223,9 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.old = kind.ShardHeader.GetFeatureLevel() < feature.Ledger
 	case *statev1.Record_Spec:
 		b.current, b.newest = nil, false
+		if kind.Spec.GetPredatesOrder() {
+			b.predateOrder[fsm.SpecKeyOf(kind.Spec.GetSpec())] = true
+		}
 		if kind.Spec.GetSpecification() == nil {
 			return nil // a note that the version was dropped, or its mode alone
 		}

@@ -50,6 +50,22 @@ func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
 	return nil
 }
 
+// markOldVersions tells the shard which of the versions that it lacks predate the order of steps. The shard installs them later from
+// the catalog, which does not know that. All calls of need must have returned.
+func (l *loader) markOldVersions(ctx context.Context) error {
+	for _, v := range l.content.sorted() {
+		placesSteps := v.spec.GetSpecification().GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+		if !v.predatesOrder || !placesSteps || l.has[v.key] {
+			continue
+		}
+		mark := &statev1.SpecRecord{Spec: v.key.Proto(), PredatesOrder: true}
+		if err := l.add(ctx, []*statev1.Record{{Kind: &statev1.Record_Spec{Spec: mark}}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // add sends records that belong together, with others.
 func (l *loader) add(ctx context.Context, records []*statev1.Record) error {
 	size := 0

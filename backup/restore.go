@@ -95,6 +95,10 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if target.GetFeatureLevel() < feature.Ledger { // it was made of the reports of an old backup
 		found.ledger = ledger.New()
 	}
+	skipsOrder := m.FeatureLevel < feature.Order && target.GetFeatureLevel() >= feature.OldClocks
+	for key, v := range found.versions {
+		v.predatesOrder = skipsOrder || found.predateOrder[key]
+	}
 	r := &restorer{cluster: c, content: found, progress: opts.Progress}
 	if err := r.begin(ctx); err != nil {
 		return nil, err
@@ -383,6 +387,9 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 	}
 	erased := erasedRecords(r.content.erased)
 	for _, l := range r.shards {
+		if err := l.markOldVersions(ctx); err != nil {
+			return err
+		}
 		for _, rec := range erased {
 			if err := l.add(ctx, []*statev1.Record{rec}); err != nil {
 				return err

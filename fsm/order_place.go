@@ -79,7 +79,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		when.Tolerance = min(int64(skew), maxTime)
 		req.editRare().ToleranceNanos = when.Tolerance
 	}
-	if reach.suspect {
+	if reach.suspect || p.predatesOrder {
 		req.editRare().ToleranceNanos = maxTime
 	}
 	if replays {

@@ -205,6 +205,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.mode, b.spec.modeRevision = c.GetMode(), c.GetModeRevision()
 		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
 		b.spec.overflow = c.GetOverflow()
+		b.spec.predatesOrder = c.GetPredatesOrder()
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses

@@ -155,6 +155,8 @@ const (
 
 // Level 11 is not released.
 const (
+	// OldClocks: if a shard skips the level Order, event times alone forbid no step of the versions that it already has.
+	OldClocks = 11
 	// HeldCounted: a held step that an erasure or a second reading removes has an outcome, and that reading removes only its own.
 	HeldCounted = 11
 	// HeldAnew: a second restore does not add the outage before the first one to the hold of a step.

@@ -1341,7 +1341,9 @@ type SpecRecord struct {
 	DroppedAt int64           `protobuf:"varint,110,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
 	Overflow  *OverflowRecord `protobuf:"bytes,230,opt,name=overflow,proto3" json:"overflow,omitempty"`
 	// In the order of the rules.
-	RuleCounts    []*v1.RuleCounts `protobuf:"bytes,500,rep,name=rule_counts,json=ruleCounts,proto3" json:"rule_counts,omitempty"`
+	RuleCounts []*v1.RuleCounts `protobuf:"bytes,500,rep,name=rule_counts,json=ruleCounts,proto3" json:"rule_counts,omitempty"`
+	// The version was stored before event times decided the order, and has never been at feature level 10.
+	PredatesOrder bool `protobuf:"varint,800,opt,name=predates_order,json=predatesOrder,proto3" json:"predates_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1444,6 +1446,13 @@ func (x *SpecRecord) GetRuleCounts() []*v1.RuleCounts {
 		return x.RuleCounts
 	}
 	return nil
+}
+
+func (x *SpecRecord) GetPredatesOrder() bool {
+	if x != nil {
+		return x.PredatesOrder
+	}
+	return false
 }
 
 // OverflowRecord counts the steps of the deviations that had to make room for others.
@@ -5977,7 +5986,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xfa\x03\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xa2\x04\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -5991,7 +6000,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"dropped_at\x18n \x01(\x03R\tdroppedAt\x12:\n" +
 	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\x12;\n" +
 	"\vrule_counts\x18\xf4\x03 \x03(\v2\x19.spex.types.v1.RuleCountsR\n" +
-	"ruleCounts\"\x9e\x01\n" +
+	"ruleCounts\x12&\n" +
+	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\"\x9e\x01\n" +
 	"\x0eOverflowRecord\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
