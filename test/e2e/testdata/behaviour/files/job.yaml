@@ -1,0 +1,5 @@
+name: job
+model: specification
+transitions:
+  - [queued, start, running]
+  - [running, finish, done]

@@ -1,0 +1,5 @@
+name: lamp
+model: learned
+transitions:
+  - [dark, light, bright]
+  - [bright, dim, dark]
