@@ -59,6 +59,8 @@ type Flags struct {
 	Data []string
 	// DecimalMark is point or comma, for the amounts that rules read. Empty leaves it to their column.
 	DecimalMark string
+	// NumberIDs is the value of --number-ids, which also applies to a mapping.
+	NumberIDs eventlog.NumberIDs
 }
 
 // Register adds the flags to a command.
@@ -70,6 +72,7 @@ func (f *Flags) Register(cmd *cobra.Command) {
 	fs.BoolVar(&f.escapes, "escapes", false, "a backslash in a CSV log escapes the next character, as in the text exports of PostgreSQL and MySQL")
 	fs.BoolVar(&f.skipBad, "skip-bad-lines", false, "pass over lines with a wrong number of fields, and lines that are not JSON, and count them")
 	fs.BoolVar(&f.skipDuplicates, "skip-duplicates", false, "count lines that are equal in every field once")
+	fs.Var(&f.NumberIDs, "number-ids", eventlog.UsageNumberIDs)
 	fs.StringVar(&f.encoding, "encoding", "", "`name` of the encoding, such as windows-1250 or shift_jis (default: detected)")
 	fs.StringVar(&f.sheet, "sheet", "", "`name` or number of the sheet of an .xlsx workbook (default: the first one with the columns)")
 	fs.StringArrayVar(&f.cases, "case", nil, "`column` of the case (default: found by its name; XES: concept:name of the trace); repeat it if several columns make up the key")
@@ -135,6 +138,7 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 		Escapes:        f.escapes,
 		SkipBadLines:   f.skipBad,
 		SkipDuplicates: f.skipDuplicates,
+		NumberIDs:      f.NumberIDs,
 		ZoneColumn:     f.zoneColumn,
 		Encoding:       f.encoding,
 		Sheet:          f.sheet,

@@ -147,6 +147,8 @@ type Options struct {
 	Columns        Columns
 	// MoreCase names columns whose values belong to the identifier of the case too, after a plus sign.
 	MoreCase []string
+	// NumberIDs says which numbers of JSON name the same case.
+	NumberIDs NumberIDs
 	// Sheet is the name or the number of the sheet, from 1, if the log is a workbook. Empty means the first
 	// one that has the columns; hidden sheets come last.
 	Sheet string
@@ -222,6 +224,8 @@ type Log struct {
 	// numbered has the names of the fields that allData writes as numbers.
 	numbered []string
 	span     span
+
+	spellings idSpellings
 }
 
 // source reads one format. run yields cases until yield returns false or there are no

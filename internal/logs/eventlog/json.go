@@ -277,7 +277,7 @@ func (t *jsonTable) cellsOf(record jsonrecords.Value, cells []string) []string {
 		}
 		if cells[at] = value.Text(); value.Kind() == jsonrecords.Number {
 			if slices.Contains(t.ids, at) {
-				cells[at] = NumberID(cells[at])
+				cells[at] = t.idOf(cells[at])
 			} else if slices.Contains(t.naming, at) {
 				cells[at] = PlainNumber(cells[at])
 			}

@@ -91,11 +91,21 @@ func (s *tableSource) readAsNames(columns ...int) {
 	}
 }
 
-// formerIDs returns Case.FormerIDs for the first record of a case.
-func (s *tableSource) formerIDs(r record) (ids []string) {
-	if s.json == nil {
-		return nil
+// idOf returns a number as it names a case.
+func (t *jsonTable) idOf(number string) string {
+	how := t.log.opts.NumberIDs
+	if how == IDsAsWritten {
+		return number
 	}
+	id := NumberID(number)
+	if how == IDsUnstated && id != number && id != WrittenID(number) {
+		t.log.spellings.shortened = true
+	}
+	return id
+}
+
+// writtenKey returns the key of a record of JSON as IDsAsWritten reads it, and the FormerIDs of the numbers in the key.
+func (s *tableSource) writtenKey(r record) (key string, ids []string) {
 	var parts []string
 	for _, at := range s.caseColumns {
 		part := s.name(r.cells, at)
@@ -107,8 +117,17 @@ func (s *tableSource) formerIDs(r record) (ids []string) {
 		}
 		parts = append(parts, part)
 	}
-	if len(ids) > 0 && len(parts) > 1 {
-		ids = []string{joinKey(parts)}
+	return joinKey(parts), ids
+}
+
+// formerIDs returns Case.FormerIDs for the first record of a case.
+func (s *tableSource) formerIDs(r record) []string {
+	if s.json == nil || s.log.opts.NumberIDs == IDsAsWritten {
+		return nil
+	}
+	key, ids := s.writtenKey(r)
+	if len(ids) > 0 && len(s.caseColumns) > 1 {
+		ids = []string{key}
 	}
 	for i, id := range ids {
 		ids[i] = s.log.opts.Prefix + strings.Clone(id)

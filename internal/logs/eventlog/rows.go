@@ -216,6 +216,7 @@ func (s *tableSource) addEvent(r record, n int, activity string) error {
 	if err != nil {
 		return l.fail(line, err, s.cols.Timestamp, "")
 	}
+	s.noteSpelling(r, c)
 	if len(s.metaAt) > 0 {
 		if err := l.spend(c.addMeta(row, s.metaAt), line); err != nil {
 			return err

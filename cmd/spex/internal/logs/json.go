@@ -25,6 +25,8 @@ type ReplayJSON struct {
 	RepeatedStates int64 `json:"repeated_states"` // with states alone, rows that repeat the state of their case; they are not events
 
 	Specs []view.StandingJSON `json:"specs"` // how the specification stands now
+
+	Notes []string `json:"notes,omitempty"` // what the reader guessed or skipped
 }
 
 // ConformanceCountsJSON counts steps by conformance.

@@ -124,6 +124,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		return err
 	}
 	defer log.Close()
+	log.NoteShortenedIDs()
 	return a.WithQuietClient(ctx, replayAttempt, func(c *client.Client) error {
 		// Without this check, an unknown specification would fail every case.
 		definition, version, err := c.GetSpecification(ctx, f.spec, 0)
@@ -194,7 +195,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	}
 	timed := r.clock.on() && logcheck.HasTimeouts(r.definition)
 	standing := f.gates.ReadStanding(ctx, a, r.client, f.spec)
-	out.Specs = standing.JSON()
+	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		drawReplay(w, p, out, f.spec, timed)
 		standing.Draw(w, p)
