@@ -76,6 +76,9 @@ var doubtFates = map[mapping.DoubtKind]fate{mapping.Edited: edited, mapping.Unkn
 func (p *Pipeline) doubtLocked(d *mapping.Doubt, place string, input uint64) entry {
 	if p.Recorded == nil && len(p.noted) < maxReported { // spex attach is still writing its mapping
 		p.sayOnce("not checked: "+d.Detail, "first", place)
+		if d.Kind == mapping.UnknownValue {
+			p.sayOnce(noteIgnore)
+		}
 	}
 	return entry{fate: doubtFates[d.Kind], spec: d.Spec, instance: d.Instance, detail: d.Detail, input: cmp.Or(input, d.Key)}
 }

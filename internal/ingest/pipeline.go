@@ -174,7 +174,7 @@ func New(o Options) (*Pipeline, error) {
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
 	}
-	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Expected: p.expected, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination, options.Comparing = &p.destination, o.Comparing
 	}
@@ -294,6 +294,12 @@ func (p *Pipeline) declare(name string, def *typesv1.Specification) []string {
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	return p.mapper.Declare(name, def)
+}
+
+func (p *Pipeline) expected(table, column string) source.Expectation {
+	p.mapMu.Lock()
+	defer p.mapMu.Unlock()
+	return p.mapper.Expected(table, column)
 }
 
 // sink is the Pipeline as its source sees it.

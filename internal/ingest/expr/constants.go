@@ -50,8 +50,14 @@ type Comparison struct {
 }
 
 // ComparisonsWith returns the constant texts that a condition compares with another expression, by ==, != or in.
-func (x *Expr) ComparisonsWith(other *Expr) (found []Comparison) {
-	subject := other.spelling(other.tree.Expr())
+func (x *Expr) ComparisonsWith(other *Expr) []Comparison {
+	return x.comparisons(other.spelling(other.tree.Expr()))
+}
+
+// ComparisonsWithField is ComparisonsWith for the field with some keys.
+func (x *Expr) ComparisonsWithField(keys ...string) []Comparison { return x.comparisons(nameOf(keys)) }
+
+func (x *Expr) comparisons(subject string) (found []Comparison) {
 	var visit func(e ast.Expr, negated bool)
 	visit = func(e ast.Expr, negated bool) {
 		if e.Kind() != ast.CallKind {

@@ -152,6 +152,9 @@ func (h *health) report(s source.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.Gaps, s.GapReason, s.Err = h.status.Gaps, h.status.GapReason, withRemedy(cmp.Or(s.Err, h.failure))
+	if s.Unread != "" && s.Unread != h.status.Unread {
+		h.log.Warn(s.Unread)
+	}
 	h.status = s
 	h.sink.Report(s)
 }

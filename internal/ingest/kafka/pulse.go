@@ -162,7 +162,7 @@ func (u *upstream) explain(status *source.Status, now time.Time) {
 		return
 	}
 	status.Unread = fmt.Sprintf("%s is stalled, or the database is quiet, and deadlines wait: "+
-		"set its heartbeat.interval.ms and add its heartbeat topic to topics, or set max_stall in the mapping", connector)
+		"set its heartbeat.interval.ms and add its heartbeat topic to topics, or set max_stall in the mapping, or give --max-stall", connector)
 }
 
 func earlier(a, b time.Time) time.Time {

@@ -119,3 +119,17 @@ func TestAChangeOfTheKeyBeginsNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogNamesAQuietConnectorOnce(t *testing.T) {
+	var log strings.Builder
+	h := health{sink: prepare(t), log: slog.New(slog.NewTextHandler(&log, nil))}
+	u := upstream{heard: time.UnixMilli(1000)}
+	for i := range time.Duration(3) {
+		var status source.Status
+		u.explain(&status, u.heard.Add(i*stalledAfter))
+		h.report(status)
+	}
+	if strings.Count(log.String(), "--max-stall") != 1 {
+		t.Errorf("the log has %q", log.String())
+	}
+}

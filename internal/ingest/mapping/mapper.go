@@ -55,7 +55,7 @@ type Mapper struct {
 func (m *Mapping) NewMapper() *Mapper {
 	n := len(m.allSteps())
 	return &Mapper{
-		m: m, unknown: map[*vocabulary][]string{}, reading: newReading(m.notation), nested: m.nestedPaths(),
+		m: m, unknown: map[*vocabulary][]string{}, reading: newReading(m.notation, m.overrides.NumberIDs), nested: m.nestedPaths(),
 		usage: usage{matched: make([]bool, n), lacks: make([]error, n), valued: map[*expression]bool{}},
 	}
 }

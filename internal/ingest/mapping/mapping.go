@@ -13,7 +13,7 @@ import (
 // MaxSteps bounds the steps of a mapping: their number is the last byte of a position.
 const MaxSteps = 256
 
-// A Mapping says where records come from, and which steps they are. It is not changed after Parse.
+// A Mapping says where records come from, and which steps they are. It is not changed after Parse and Override.
 type Mapping struct {
 	// Name is a part of positions and request ids: under another name, the same records count again.
 	Name   string
@@ -38,6 +38,7 @@ type Mapping struct {
 
 	// notation is what the mapping says about times and amounts.
 	notation             eventlog.Notation
+	overrides            Overrides
 	sourceAt, onDeleteAt Place
 }
 

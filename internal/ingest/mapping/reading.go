@@ -14,7 +14,8 @@ type reading struct {
 	// Stored, unless it is nil, returns the first of some ids that an instance has, or "".
 	Stored func(ids []string) string
 
-	values *eventlog.Values
+	values    *eventlog.Values
+	numberIDs eventlog.NumberIDs
 	// fields has a reader for each expression of data and meta whose field the specification declares.
 	fields map[*expression]*eventlog.FieldReader
 	// columns has the same readers by what they read. Steps share them, and they outlive a change of the specification.
@@ -38,10 +39,10 @@ type warning struct {
 	format string
 }
 
-func newReading(n eventlog.Notation) reading {
+func newReading(n eventlog.Notation, ids eventlog.NumberIDs) reading {
 	return reading{
 		values: eventlog.NewValues(n), fields: map[*expression]*eventlog.FieldReader{}, columns: map[column]*eventlog.FieldReader{},
-		declared: map[string]*declared{}, warned: map[warning]bool{},
+		declared: map[string]*declared{}, warned: map[warning]bool{}, numberIDs: ids,
 	}
 }
 
@@ -114,22 +115,27 @@ func emptying(x *expression, value string) string {
 func (r *reading) plain(x *expression, number string) string {
 	plain := eventlog.PlainNumber(number)
 	isID := x.key == "id" || x.key == "parent"
-	if isID {
+	byValue := isID && r.numberIDs != eventlog.IDsAsWritten
+	if byValue {
 		plain = eventlog.NumberID(number)
+	} else if isID {
+		plain = eventlog.WrittenID(number)
 	}
-	if x.key == "id" && strings.ContainsAny(plain, "eE") {
+	if x.key == "id" && byValue && strings.ContainsAny(plain, "eE") {
 		r.warn(x, "the number %s may have lost digits, so it names an instance as it is written: write long ids as text", number)
 	}
-	if r.Stored != nil && isID {
+	if r.Stored != nil && byValue {
 		plain = cmp.Or(r.Stored(eventlog.FormerIDs(number)), plain)
 	}
 	switch {
 	case plain == number || r.verbatim:
 		return number
-	case x.key == "id":
-		r.warn(x, "the number %s names the instance %s", number, plain)
-	case r.declared[x.step.Spec].has(x.key, number):
+	case x.key != "id" && r.declared[x.step.Spec].has(x.key, number):
 		return number
+	case isID && r.numberIDs == eventlog.IDsUnstated && plain != eventlog.WrittenID(number):
+		r.warn(x, "the number %s names the instance %s: "+eventlog.HintNumberIDs, number, plain)
+	case x.key == "id" && r.numberIDs != eventlog.IDsByValue:
+		r.warn(x, "the number %s names the instance %s", number, plain)
 	}
 	return plain
 }

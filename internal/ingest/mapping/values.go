@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 var errEmpty = errors.New("the value is empty")
@@ -63,6 +64,12 @@ func (p *Mapper) nameOf(x *expression) (string, error) {
 	text, isNumber, err := x.Value(&p.record)
 	if isNumber {
 		text = p.plain(x, text)
+	}
+	if x.key == "id" && p.numberIDs != eventlog.IDsByValue {
+		if number := x.PaddedOperand(&p.record); number != "" {
+			p.warn(x, "the expression reads the number %s without its last zeros: if those tell ids apart, write the ids as JSON strings; "+
+				"otherwise give --number-ids value", number)
+		}
 	}
 	return text, err
 }

@@ -168,10 +168,11 @@ func (m *Mapping) vocabularyOf(s *Step, t *expr.Term) *vocabulary {
 // IgnoredKeys returns Doubt.Key for each value that the mapping ignores on purpose.
 func (m *Mapping) IgnoredKeys() (keys []uint64) {
 	for _, s := range m.Steps {
-		if s.ignore == nil {
-			continue
+		values := m.overrides.Ignore
+		if s.ignore != nil {
+			values = slices.Concat(s.ignore.values, values)
 		}
-		for _, value := range s.ignore.values {
+		for _, value := range values {
 			keys = append(keys, KeyOf("ignore", s.Table, value))
 		}
 	}

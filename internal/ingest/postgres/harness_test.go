@@ -85,6 +85,7 @@ type fixture struct {
 	needs     []source.Need
 	silence   time.Duration
 	comparing source.Comparing
+	expected  func(table, column string) source.Expectation
 }
 
 var databases atomic.Int32
@@ -184,7 +185,7 @@ func (f *fixture) start() *run {
 	f.Helper()
 	url := f.url
 	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Seeds: f.seeds, Checksum: f.checksum, Memory: f.spex, Fields: [][]string{{"after", "id"}, {"after", "state"}},
-		Needs: f.needs, Comparing: f.comparing, Getenv: func(string) string { return url },
+		Needs: f.needs, Expected: f.expected, Comparing: f.comparing, Getenv: func(string) string { return url },
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
 	src.(*reader).tuning = tuning{poll: 20 * time.Millisecond, recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20}

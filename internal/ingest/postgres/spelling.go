@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -99,6 +100,8 @@ func (sp *speller) citextTypes(ctx context.Context) ([]uint32, error) {
 const baseTypeSQL = `(with recursive chain(oid, base) as (select oid, typbasetype from pg_type where oid = atttypid
   union all select y.oid, y.typbasetype from pg_type y join chain on y.oid = chain.base) select oid from chain where base = 0)`
 
+const hintPrinted = "To keep that, set 'values: printed' under postgres, or give --values printed"
+
 // chooseValues sets m.Canonical. Releases up to feature level 9 sent values as the server prints them. The ids and states of their
 // instances have those texts, and their mappings may compare with them. So only a mapping without a past gets canonical values unasked.
 func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
@@ -106,6 +109,9 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 	if isNew && s.Values == "" {
 		if m.Canonical, err = s.beginsCanonical(ctx); err != nil {
 			return ofSink(ctx, err)
+		}
+		if m.Canonical {
+			return s.fitValues(ctx, m)
 		}
 	}
 	was := m.Canonical
@@ -116,13 +122,14 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 	if !switched && !outdated {
 		return nil
 	}
-	columns, err := s.spelledColumns(ctx)
-	if err != nil || columns == "" {
+	spelled, err := s.spelledColumns(ctx)
+	if err != nil || len(spelled) == 0 {
 		return err
 	}
+	columns := listSpelled(spelled)
 	if outdated {
-		s.warnOnce("this mapping began with an earlier release or feature level, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
-			"citext with capitals, money as text. To keep that, set 'values: printed' under postgres. Otherwise set 'values: canonical', and run 'spex ingest drop-slot'")
+		s.warnOnce("this mapping began with an earlier release or feature level, or was written for one, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
+			"citext with capitals, money as text. " + hintPrinted + ". Otherwise set 'values: canonical', and run 'spex ingest drop-slot'")
 		return nil
 	}
 	slots, err := s.slots(ctx, s.db)
@@ -131,6 +138,59 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 	}
 	return fatal{fmt.Errorf("'values: %s' changes the texts of %s, which instances may have as ids or states: "+
 		"take it back, or run 'spex ingest drop-slot', so that all rows are read again", s.Values, columns)}
+}
+
+// fitValues gives a mapping without a past printed values after all, if it cannot work with canonical ones.
+func (s *session) fitValues(ctx context.Context, m *memo) error {
+	columns, err := s.spelledColumns(ctx)
+	if err != nil || len(columns) == 0 {
+		return err
+	}
+	var needsPrinted, needsCanonical bool
+	for _, c := range columns {
+		if s.Expected != nil {
+			printed, canonical := c.fits(s.Expected(c.table, c.name))
+			needsPrinted, needsCanonical = needsPrinted || printed, needsCanonical || canonical
+		}
+	}
+	m.Canonical = needsCanonical || !needsPrinted
+	if m.Canonical {
+		s.Log.Info("this mapping reads " + listSpelled(columns) + " as PostgreSQL compares them: char(n) without blanks, citext in lower case, money as a number. " +
+			"If it was written for release 7fc1694 or earlier, run 'spex ingest drop-slot', and give --values printed")
+	} else {
+		s.warnOnce("this mapping or its specification expects blanks, capitals or money as text, so it reads " + listSpelled(columns) + " as PostgreSQL prints them. " + hintPrinted)
+	}
+	return nil
+}
+
+// A spelledColumn has values that depend on Config.Values.
+type spelledColumn struct {
+	table, name, typ string
+	// width is the n of char(n).
+	width int
+}
+
+// fits reports whether a column can meet an expectation only with printed values, and whether the expectation may rely on canonical ones.
+func (c spelledColumn) fits(e source.Expectation) (onlyPrinted, mayNeedCanonical bool) {
+	hasText := strings.Join(e.Texts, "") != "" // a test for the empty text works with both
+	switch c.typ {
+	case "money":
+		return e.IsText || hasText, false
+	case "citext":
+		hasLower := slices.ContainsFunc(e.Texts, func(text string) bool { return text != "" && text == strings.ToLower(text) })
+		return !hasLower && hasText, hasLower
+	}
+	padded := slices.ContainsFunc(e.Texts, func(text string) bool { return strings.HasSuffix(text, " ") })
+	short := slices.ContainsFunc(e.Texts, func(text string) bool { return utf8.RuneCountInString(text) < c.width })
+	return padded && !short, short
+}
+
+func listSpelled(columns []spelledColumn) string {
+	var names []string
+	for _, c := range columns {
+		names = append(names, c.table+"."+c.name)
+	}
+	return strings.Join(names, ", ")
 }
 
 // beginsCanonical is for a database without a memo. It may be a restored dump of one that has a memo.
@@ -153,19 +213,23 @@ func (s *session) beginsCanonical(ctx context.Context) (bool, error) {
 }
 
 // spelledColumns lists the columns that the mapping reads, and whose values depend on Config.Values.
-func (s *session) spelledColumns(ctx context.Context) (string, error) {
-	var names []string
+func (s *session) spelledColumns(ctx context.Context) (spelled []spelledColumn, _ error) {
+	type row struct {
+		Name, Type string
+		Width      int
+	}
 	for _, t := range s.tables {
-		columns, err := query[struct{ Name string }](ctx, s.db, `select attname as name from pg_attribute join pg_type b on b.oid = `+baseTypeSQL+`
+		columns, err := query[row](ctx, s.db, `select attname as name, b.typname as type, atttypmod - 4 as width
+from pg_attribute join pg_type b on b.oid = `+baseTypeSQL+`
 where attrelid = $1::oid and b.typname in ('bpchar', 'citext', 'money') order by attnum`, t.OID)
 		if err != nil {
-			return "", fmt.Errorf("look up the types of %s: %w", t, err)
+			return nil, fmt.Errorf("look up the types of %s: %w", t, err)
 		}
 		for _, c := range columns {
 			if s.readsColumn(t, c.Name) {
-				names = append(names, t.Name+"."+c.Name)
+				spelled = append(spelled, spelledColumn{t.Name, c.Name, c.Type, c.Width})
 			}
 		}
 	}
-	return strings.Join(names, ", "), nil
+	return spelled, nil
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/schema"
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 // sampled returns the first row of a sample of t, and the table's description.
@@ -190,6 +191,30 @@ func TestAMappingKeepsTheValuesWithWhichItBegan(t *testing.T) {
 			f.wantHistories(fmt.Sprintf("map[%q:~b c]", c.canonical))
 			r.stop()
 		}
+	}
+}
+
+func TestANewMappingGetsTheValuesThatItExpects(t *testing.T) {
+	for _, c := range []struct {
+		typ, value string
+		expects    source.Expectation
+		want       string
+	}{
+		{"citext", "A", source.Expectation{Texts: []string{"A", "B"}}, "A"},
+		{"citext", "A", source.Expectation{Texts: []string{"a", "Deleted"}}, "a"},
+		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "BB"}}, "A "},
+		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "A"}}, "A"},
+		{"money", "1", source.Expectation{IsText: true}, "$1.00"},
+		{"money", "1.25", source.Expectation{Texts: []string{""}}, "1.25"},
+	} {
+		f := newFixture(t, shared, "create extension citext; create table t (id int primary key, state "+c.typ+"); insert into t values (1, '"+c.value+"');"+published)
+		f.expected = func(table, column string) source.Expectation {
+			return map[string]source.Expectation{"t.state": c.expects}[table+"."+column]
+		}
+		r := f.start()
+		f.wantHistories("map[1:~" + c.want + "]")
+		f.wantText(f.logged(), "reads t.state as PostgreSQL", "--values printed")
+		r.stop()
 	}
 }
 

@@ -13,3 +13,11 @@ type Need struct {
 	// Place is the line of the mapping, as file:line.
 	Place string
 }
+
+// An Expectation is what a mapping and its specifications take a column to have.
+type Expectation struct {
+	// Texts has the constants that the column is compared with, and the states or actions that it names.
+	Texts []string
+	// IsText is set if an expression fails for a number in the column.
+	IsText bool
+}

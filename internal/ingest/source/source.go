@@ -57,6 +57,8 @@ type Options struct {
 	IDFields [][]string
 	// Needs has the columns that the mapping reads, if the records are changes of rows.
 	Needs []Need
+	// Expected says what the mapping and its specifications take a column to have. It may be nil.
+	Expected func(table, column string) Expectation
 	// Seeds has a hash for each entry of the mapping that seeds totals from existing rows. A source
 	// that can reads these again if one is new.
 	Seeds []uint32

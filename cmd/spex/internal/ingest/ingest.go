@@ -26,7 +26,9 @@ import (
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server/metrics"
@@ -39,6 +41,7 @@ type ingestOptions struct {
 	log                            inputs.LogOptions
 	specs                          []string
 	comparing                      source.Comparing
+	overrides                      mapping.Overrides
 }
 
 // minCompareRate keeps the pause after a query far below the time for which a snapshot may be idle.
@@ -89,6 +92,10 @@ docs/ingest.md describes mappings, and docs/postgres.md how to watch a database.
 	cmd.Flags().BoolVar(&o.comparing.AtStart, "compare", false, "with PostgreSQL: first compare the instances with the rows, and list what has changed without a record")
 	cmd.Flags().DurationVar(&o.comparing.Every, "compare-every", 0, "with PostgreSQL: compare again after this `duration`, such as 24h (default: only after a migration)")
 	cmd.Flags().IntVar(&o.comparing.Rate, "compare-rate", 500_000, "the most `rows` and instances that a comparison reads in a second")
+	cmd.Flags().StringSliceVar(&o.overrides.Ignore, "ignore", nil, "`values` that when and once leave out on purpose, or any; like the key ignore, for all steps")
+	cmd.Flags().DurationVar(&o.overrides.MaxStall, "max-stall", 0, "with Debezium: take the database to be quiet after this `duration` without a record; replaces the key max_stall")
+	cmd.Flags().StringVar(&o.overrides.Values, "values", "", "with PostgreSQL: `how` char(n), citext and money are read, canonical or printed; replaces the key values")
+	cmd.Flags().Var(&o.overrides.NumberIDs, "number-ids", eventlog.UsageNumberIDs)
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
@@ -142,6 +149,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	if err != nil {
 		return err
 	}
+	if err := m.Override(o.overrides); err != nil {
+		return cli.Usagef("%v", err)
+	}
 	if err := o.checkComparing(m); err != nil {
 		return err
 	}
@@ -186,6 +196,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		outOfOrder := uint64(summary.Effects["out_of_order"])
 		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
 			before, outOfOrder = view.Standing{}, max(outOfOrder, standing.Unchecked(triage.OutOfOrder))
+		}
+		if standing.Knows(ledger.UnknownValue) {
+			summary.UnknownValues = 0 // a line without a mark still fails the gate of its list
 		}
 		return cmp.Or(summary.check(o.gates, outOfOrder), standing.Check(o.gates, before.Since()))
 	})

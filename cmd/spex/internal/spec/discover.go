@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/sys/atomicfile"
@@ -65,7 +66,7 @@ printed as by 'spex spec get -o json'.
 		Args: cli.ExactArgs("LOG"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if isMapping(args[0]) {
-				return discoverByMapping(c, a, args[0], name, out, rules, time.Duration(watch))
+				return discoverByMapping(c, a, args[0], name, out, rules, time.Duration(watch), mapping.Overrides{NumberIDs: f.NumberIDs})
 			} else if watch > 0 {
 				return cli.Usagef("--for is for a mapping, whose name ends in .yaml")
 			}

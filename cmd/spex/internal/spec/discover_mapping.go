@@ -16,6 +16,7 @@ import (
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 )
@@ -42,9 +43,9 @@ func isMapping(path string) bool {
 	return slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
 }
 
-func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rules bool, watch time.Duration) (err error) {
+func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rules bool, watch time.Duration, o mapping.Overrides) (err error) {
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"name", "out", "for", "rules"}, f.Name) {
+		if f.Changed && !slices.Contains([]string{"name", "out", "for", "rules", "number-ids"}, f.Name) {
 			err = cli.Usagef("--%s is for event logs: a mapping names its fields itself", f.Name)
 		}
 	})
@@ -53,6 +54,9 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rul
 	}
 	m, err := ingestcmd.ReadMapping(a, path)
 	if err != nil {
+		return err
+	}
+	if err := m.Override(o); err != nil {
 		return err
 	}
 	if written, err := os.Stat(out); err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -126,6 +127,18 @@ func (s Standing) Unchecked(kind string) (n uint64) {
 		}
 	}
 	return n
+}
+
+// Knows reports whether a line about the records of Source with an outcome is marked as known.
+func (s Standing) Knows(outcome ledger.Outcome) bool {
+	for _, resp := range s.lists {
+		for _, b := range resp.GetMarkedBlindSpots() {
+			if b.GetSource() == s.Source && b.GetReason() == outcome.String() && b.GetState() == triage.Known {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // JSON returns the lists that could be read.
