@@ -140,20 +140,15 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 		"take it back, or run 'spex ingest drop-slot', so that all rows are read again", s.Values, columns)}
 }
 
-// fitValues gives a mapping without a past printed values after all, if it cannot work with canonical ones.
+// fitValues gives a mapping without a past printed values after all, if none of its columns can work with canonical ones.
 func (s *session) fitValues(ctx context.Context, m *memo) error {
 	columns, err := s.spelledColumns(ctx)
 	if err != nil || len(columns) == 0 {
 		return err
 	}
-	var needsPrinted, needsCanonical bool
-	for _, c := range columns {
-		if s.Expected != nil {
-			printed, canonical := c.fits(s.Expected(c.table, c.name))
-			needsPrinted, needsCanonical = needsPrinted || printed, needsCanonical || canonical
-		}
-	}
-	m.Canonical = needsCanonical || !needsPrinted
+	m.Canonical = slices.ContainsFunc(columns, func(c spelledColumn) bool {
+		return s.Expected == nil || !c.needsPrinted(s.Expected(c.table, c.name))
+	})
 	if m.Canonical {
 		s.Log.Info("this mapping reads " + listSpelled(columns) + " as PostgreSQL compares them: char(n) without blanks, citext in lower case, money as a number. " +
 			"If it was written for release 7fc1694 or earlier, run 'spex ingest drop-slot', and give --values printed")
@@ -170,19 +165,19 @@ type spelledColumn struct {
 	width int
 }
 
-// fits reports whether a column can meet an expectation only with printed values, and whether the expectation may rely on canonical ones.
-func (c spelledColumn) fits(e source.Expectation) (onlyPrinted, mayNeedCanonical bool) {
+// needsPrinted reports whether a column can meet an expectation only with printed values.
+func (c spelledColumn) needsPrinted(e source.Expectation) bool {
 	hasText := strings.Join(e.Texts, "") != "" // a test for the empty text works with both
 	switch c.typ {
 	case "money":
-		return e.IsText || hasText, false
+		return e.IsText || hasText
 	case "citext":
 		hasLower := slices.ContainsFunc(e.Texts, func(text string) bool { return text != "" && text == strings.ToLower(text) })
-		return !hasLower && hasText, hasLower
+		return !hasLower && hasText
 	}
 	padded := slices.ContainsFunc(e.Texts, func(text string) bool { return strings.HasSuffix(text, " ") })
 	short := slices.ContainsFunc(e.Texts, func(text string) bool { return utf8.RuneCountInString(text) < c.width })
-	return padded && !short, short
+	return padded && !short
 }
 
 func listSpelled(columns []spelledColumn) string {
