@@ -127,10 +127,12 @@ func (l *life) readInstance(v *fsm.InstanceView) string {
 	if v.FirstKept > 1 {
 		l.seen[historyCut]++
 	}
-	values := []any{api.Instance(0, v)}
-	order := v.InOrder()
-	for _, seq := range order[max(len(order)-8, 0):] {
+	values := []any{api.Instance(0, v), v.InOrder()}
+	for seq := v.Seq; seq >= max(v.FirstKept, 1) && v.Seq-seq < 12; seq-- {
 		step, _ := v.Step(seq)
+		if step.Place > v.Seq && l.books.exact {
+			l.failf("step %d of %s has no place", seq, v.Key.ID)
+		}
 		values = append(values, api.Step(step))
 	}
 	return l.text(values...)

@@ -99,6 +99,39 @@ func (l *life) sendRequests() {
 	l.send(batch...)
 }
 
+// jumble has a program and sources tell of the same few seconds of an instance, in any order.
+func (l *life) jumble() {
+	w := l.someWorkflow()
+	key := l.someKey(w)
+	var batch []request
+	if l.oneIn(3) {
+		l.send(l.deletion(key))
+		batch = append(batch, request{key, l.beginning(w, key)})
+	}
+	for range 2 + l.dice.IntN(6) {
+		r := l.drawStep(key)
+		if !l.oneIn(3) {
+			l.senders.position++
+			source := pick(l, "jumble/0", "jumble/1", "jumble/2", "jumble-versions")
+			r.Spec, r.Adopt = w.name, true
+			r.Position = &typesv1.Position{Source: source, Major: l.senders.position, Global: source != "jumble-versions"}
+			r.FromState = pick(l, "", "open", "locked")
+			if r.ToState != "" && l.oneIn(2) {
+				r.Action = ""
+			}
+		}
+		r.EventTime = timestamppb.New(l.now)
+		if r.Position.GetGlobal() && l.level() >= feature.Order && l.oneIn(2) {
+			r.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: 1, CommitTime: l.now.Truncate(time.Second).UnixNano()}
+		}
+		batch = append(batch, request{key, l.stepCommand(r)})
+	}
+	l.dice.Shuffle(len(batch), func(i, j int) { batch[i], batch[j] = batch[j], batch[i] })
+	arrived := len(batch) - l.dice.IntN(2)
+	l.send(batch[:arrived]...)
+	l.senders.delayed = append(l.senders.delayed, batch[arrived:]...)
+}
+
 func (l *life) retry() {
 	if sent := l.senders.sent; len(sent) > 0 {
 		l.send(pick(l, sent[max(len(sent)-pick(l, 5, 50, 500), 0):]...))

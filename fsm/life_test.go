@@ -93,6 +93,7 @@ type activity struct {
 var activities = []activity{
 	{"requests", 160, (*life).sendRequests},
 	{"records", 70, (*life).sendRecords},
+	{"jumble", 40, (*life).jumble},
 	{"retry", 15, (*life).retry},
 	{"burst", 2, (*life).burst},
 	{"source", 12, (*life).reportSource},

@@ -62,7 +62,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 			return
 		}
 		st := h.at(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq)
+		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq, s.entry.level)
 		if e.Kind == requests.Step {
 			e.From = st.t.From
 		}

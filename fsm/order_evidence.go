@@ -7,6 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/model"
@@ -178,6 +179,9 @@ func (st *step) waitedFor(id string) bool { return slices.Contains(st.rare.GetMi
 
 // asked returns the transition of a movable step without the parts that Spex has derived.
 func (st *step) asked() (t model.Transition) {
+	if st.bridges() { // its record has only said in which state the instance stayed
+		return model.Transition{From: st.t.To, To: st.t.To}
+	}
 	if st.is(namedFrom) {
 		t.From = st.t.From
 	}
@@ -190,7 +194,14 @@ func (st *step) asked() (t model.Transition) {
 	return t
 }
 
-// bridges reports whether a step only leads to the state that the next one has named as its old state, or once did.
+// bridges reports whether a step only leads to the state that a request has named as its old state, or once did.
 func (st *step) bridges() bool {
 	return st.kind == stepMissed || st.kind == stepSetAside && st.t.Action == spec.Missed
+}
+
+// belongsToNext reports whether a step bridges for the request of the next step. A record that keeps its old state, and has no
+// action, stores the missed step alone.
+func (st *step) belongsToNext(level uint32) bool {
+	standsAlone := level >= feature.LoneMissed && st.is(namedFrom)
+	return st.bridges() && !standsAlone
 }

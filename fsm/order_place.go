@@ -64,7 +64,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	}
 	next := step{time: s.now, given: req.given, evidence: req.evidence}
 	when := next.when(in.seq+1, p.rules.tolerance)
-	reach := in.reachOf(&when, req, p.rules.tolerance, s.mayFollowAdoption(rec, p, c, req))
+	reach := in.reachOf(&when, req, p.rules.tolerance, s.mayFollowAdoption(rec, p, c, req), s.level)
 	req.mark(newest, reach.newest)
 	req.mark(movable, moves)
 	if reach.lowest == 0 && byArrival.overtaken {
@@ -119,7 +119,7 @@ type reach struct {
 
 // reachOf walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
 // adoption stays first like any other beginning.
-func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, afterAdoption bool) (r reach) {
+func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, afterAdoption bool, level uint32) (r reach) {
 	h, lowest := &in.history, next.Seq
 	r.newest = len(req.missing) == 0
 	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
@@ -132,7 +132,7 @@ func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, 
 			break
 		}
 		lowest = min(lowest, seq)
-		if untimed || st.bridges() {
+		if untimed || st.belongsToNext(level) {
 			continue
 		}
 		old := st.when(seq, tolerance)
@@ -199,7 +199,7 @@ func (in *instance) addUnjudged(st step, limit int) {
 func (s *Shard) acknowledgeRevised(rec *record, v *revision, seq uint64, req request) Result {
 	withdrawn := s.adopt(rec, v)
 	h := &rec.live.history
-	req.afterForbidden = v.p.afterForbidden(h, seq)
+	req.afterForbidden = v.p.afterForbidden(h, seq, s.entry.level)
 	s.backlogs.note(rec.live, seq, s.now)
 	return s.acknowledge(rec, seq, *h.at(seq).t, req, withdrawn)
 }

@@ -26,7 +26,7 @@ type event struct {
 }
 
 // eventsAfter returns the requests whose steps have sequence numbers above seq, in the order of their places.
-func (in *instance) eventsAfter(seq uint64) []event {
+func (in *instance) eventsAfter(seq uint64, level uint32) []event {
 	events := make([]event, in.seq-seq)
 	for n := seq + 1; n <= in.seq; n++ {
 		events[in.history.place(n)-seq-1].seq = n
@@ -34,7 +34,7 @@ func (in *instance) eventsAfter(seq uint64) []event {
 	var bridge uint64
 	list := events[:0]
 	for _, e := range events {
-		if in.history.at(e.seq).bridges() {
+		if in.history.at(e.seq).belongsToNext(level) {
 			bridge = e.seq
 			continue
 		}
@@ -123,9 +123,9 @@ func (p *specState) forbids(st *step) bool {
 func (p *specState) atFault(st *step) bool { return p.forbids(st) || st.broken() }
 
 // afterForbidden reports whether the request of a step has also stored the step before it, which is forbidden.
-func (p *specState) afterForbidden(h *history, seq uint64) bool {
+func (p *specState) afterForbidden(h *history, seq uint64, level uint32) bool {
 	before := h.before(seq)
-	return h.has(before) && h.at(before).bridges() && p.forbids(h.at(before))
+	return h.has(before) && h.at(before).belongsToNext(level) && p.forbids(h.at(before))
 }
 
 // idled reports whether the transition timeout has passed after a step. Package rules has the other timeouts.
@@ -171,7 +171,7 @@ func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *stat
 			r.refused, r.stuck = err, e.seq
 			return r
 		}
-		bridged := len(steps) > 0 && steps[0].kind == stepMissed
+		bridged := len(steps) > 0 && steps[0].kind == stepMissed && !kept.bridges()
 		if bridged && e.bridge == 0 {
 			bridge := step{t: kept.t, time: now, given: kept.withoutData(), evidence: kept.of(steps[0], false), shift: unplaced}
 			in.addUnjudged(bridge, in.history.len()+1)

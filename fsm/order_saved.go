@@ -120,6 +120,9 @@ func (in *instance) resume(p *specState, from *statev1.SavedState) {
 func (in *instance) bases(seq uint64) (list []*statev1.SavedState) {
 	floor := in.seq
 	for in.history.has(floor) && in.history.at(floor).passable() && in.seq-floor <= MaxReplayed {
+		if in.history.at(floor).shift == unplaced { // a replay before feature.LoneMissed has lost it
+			break
+		}
 		floor--
 	}
 	if floor == 0 {

@@ -78,7 +78,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	if was.adopted && base == beforeAll { // only the history tells what its adoption has found
 		o.old = s.replayAdopted(rec, p)
 	} else {
-		o.old = s.replayFrom(rec, p, was, base, was.eventsAfter(base.Seq))
+		o.old = s.replayFrom(rec, p, was, base, was.eventsAfter(base.Seq, s.entry.level))
 	}
 	if o.old == nil || o.old.refused != nil {
 		return nil
@@ -87,7 +87,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	if base.Seq < was.migrated && !o.reproduces() {
 		return nil
 	}
-	o.events = draft.eventsAfter(base.Seq)
+	o.events = draft.eventsAfter(base.Seq, s.entry.level)
 	slices.SortFunc(o.events, func(a, b event) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeAll {
 		o.begins, o.events = o.events[:1], o.events[1:]
@@ -113,7 +113,7 @@ func (s *judge) replayAdopted(rec *record, p *specState) *replay {
 		if len(was.saved) == 0 || was.saved[0].Seq != 1 {
 			return nil
 		}
-		r = s.replayFrom(rec, p, was, was.saved[0], was.eventsAfter(1))
+		r = s.replayFrom(rec, p, was, was.saved[0], was.eventsAfter(1, s.entry.level))
 	}
 	for _, f := range was.history.at(1).findings.List() {
 		if f.Kind == rules.Unchecked || was.seq == 1 && !f.Withdrawn {

@@ -161,6 +161,8 @@ const (
 	HeldCounted = 11
 	// HeldAnew: a second restore does not add the outage before the first one to the hold of a step.
 	HeldAnew = 11
+	// LoneMissed: a missed step that is all that its record stores has a place of its own among late steps.
+	LoneMissed = 11
 	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it. And an unknown order
 	// stays unknown where a state would be saved between its steps.
 	Reconsider = 11
