@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -102,7 +103,8 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) 
 	hiddenPart := func(d *spexv1.DeviationInfo) bool {
 		return hidden(d.GetSpec(), d.GetSpecVersion(), d.GetLastStoredTime())
 	}
-	f.Steps, f.Parts = slices.DeleteFunc(api.MergeDeviations(answers, req), hiddenPart), withoutHidden(f.Parts, hiddenPart)
+	steps, debts := mergeSteps(answers, req)
+	f.Steps, f.Parts = slices.DeleteFunc(steps, hiddenPart), withoutHidden(append(f.Parts, debts...), hiddenPart)
 	f.Overflow = slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool {
 		return hidden(o.GetSpec(), o.GetSpecVersion(), o.GetLastStoredTime())
 	})
@@ -119,6 +121,44 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) 
 	s.addSpecs(ctx, &f, req)
 	resp.Failures = withFailures(resp.Failures, s.addImpacts(ctx, namespace, f))
 	return resp, f
+}
+
+// mergeSteps is api.MergeDeviations. It also returns parts for the withdrawals that are left over: the shard that has counted their
+// steps has dropped the version, and lists them under version 0.
+func mergeSteps(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest) (steps, debts []*spexv1.DeviationInfo) {
+	keyOf := func(d *spexv1.DeviationInfo) ledger.Key {
+		key := triage.StepKey(d)
+		key.Version = d.GetSpecVersion()
+		return key
+	}
+	owed := map[ledger.Key]uint64{}
+	for _, a := range answers {
+		for _, d := range a.GetDeviations() {
+			if d.GetWithdrawn() > 0 {
+				owed[keyOf(d)] += d.GetWithdrawn()
+			}
+		}
+	}
+	for _, a := range answers {
+		for _, d := range a.GetDeviations() {
+			if n := owed[keyOf(d)]; n > 0 {
+				owed[keyOf(d)] -= min(n, d.GetCount())
+			}
+		}
+	}
+	steps = api.MergeDeviations(answers, req)
+	for _, d := range steps {
+		delete(owed, keyOf(d)) // it still has its withdrawals
+	}
+	for key, n := range owed {
+		if n > 0 {
+			key.Version = 0
+			part := triage.Part(key)
+			part.Withdrawn = n
+			debts = append(debts, part)
+		}
+	}
+	return steps, debts
 }
 
 // keepWithin leaves out the accounts and blind spots of other specifications. Steps that may belong to any specification stay, since

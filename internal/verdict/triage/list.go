@@ -123,7 +123,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 		add(d)
 	}
 	for _, d := range f.Parts {
-		onlyProof := d.Kind == Step && d.Count == 0 && !hasUnsettled(d)
+		onlyProof := d.Kind == Step && d.Count+d.Withdrawn == 0 && !hasUnsettled(d)
 		if old := sums[d.Id]; onlyProof && old != nil && old.Conformance == conformance.Forbidden {
 			continue // its run proves what is known already
 		}
@@ -132,6 +132,9 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	waiting := map[string]bool{}
 	omitted := map[string]leftOut{}
 	maps.DeleteFunc(sums, func(_ string, s *sum) bool {
+		if s.Count > 0 && s.Withdrawn >= s.Count { // a shard that has dropped the version has forgotten which consequences it withdrew
+			s.Consequences = nil
+		}
 		withdraw(s.DeviationInfo)
 		if hasUnsettled(s.DeviationInfo) && !awaits(req, checked, s.Spec) {
 			omitted[s.Id] = leftOut{findings: int64(s.Unsettled), after: SettledUntil(checked, s.Spec).UnixNano()}
