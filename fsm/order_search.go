@@ -84,7 +84,8 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 		return nil
 	}
 	s.expireLike(o.old, p, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.rules, d) != nil })
-	if base.Seq < was.migrated && !o.reproduces() {
+	mayDiffer := base.Seq < was.migrated || s.wasSetBack(was, base.Seq+1)
+	if mayDiffer && !o.reproduces() {
 		return nil
 	}
 	o.events = draft.eventsAfter(base.Seq, s.entry.level)
@@ -103,6 +104,14 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 		o.faults = o.faultsOf(o.best)
 	}
 	return o
+}
+
+// wasSetBack reports whether a restore may have changed the time of a step since it was judged.
+func (s *judge) wasSetBack(in *instance, seq uint64) bool {
+	if s.entry.level < feature.ReplayAfterReset || s.lastRestore.state.GetSetBackFrom() == 0 {
+		return false
+	}
+	return in.history.has(seq) && in.history.at(seq).time <= s.lastRestore.ended
 }
 
 // replayAdopted is the replay of an adopted instance as it is, from its first step on. It returns nil if there is none.
@@ -143,7 +152,7 @@ func (in *instance) compareArrivals(a, b uint64) int {
 	return cmp.Or(cmp.Compare(x.happened(), y.happened()), cmp.Compare(a, b))
 }
 
-// reproduces reports whether the present version finds in the steps before a migration what the earlier versions did. Only then
+// reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
 // does the difference between two replays say what to withdraw.
 func (o *orderSearch) reproduces() bool {
 	was, again := o.rec.live, o.old.rec.live

@@ -89,3 +89,32 @@ func TestASecondRestoreDoesNotLengthenAHold(t *testing.T) {
 		}
 	}
 }
+
+// The second step came from a clock that was an hour ahead. Once both steps seem to be ahead, a replay finds a timeout between them.
+func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
+	for level, want := range map[uint32]string{feature.ReplayAfterReset - 1: "true", feature.ReplayAfterReset: "false"} {
+		w := &tills{}
+		w.log, w.s = newShardLog(t)
+		w.catalog, w.c = newFormed(t, 1)
+		w.level = level
+		w.apply(byName + "transition_timeout: 6m\n")
+		w.begin("a")
+		put := func(happened time.Duration) {
+			cmd := w.command("a", "put")
+			cmd.GetStep().EventTime = base.Add(happened).UnixNano()
+			w.do(cmd)
+		}
+		put(0)
+		put(time.Hour)
+
+		w.now = base.Add(-time.Hour)
+		w.s.now = w.now.UnixNano()
+		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.now)
+		for seq := range uint64(3) {
+			w.s.record(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.now
+		}
+		put(-time.Hour - time.Millisecond)
+		second, _ := w.view("a").Step(2)
+		w.want(fmt.Sprint("timed out at level ", level), second.TimedOut, want)
+	}
+}
