@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/model"
@@ -45,9 +47,12 @@ type tills struct {
 	read     uint64
 }
 
-func newTills(t testing.TB, rest string) *tills {
+func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, FeatureLevel, rest) }
+
+func newTillsAt(t testing.TB, level uint32, rest string) *tills {
 	w := &tills{}
 	w.log, w.s = newShardLog(t)
+	w.level = level
 	w.catalog, w.c = newFormed(t, 1)
 	w.apply(rest)
 	return w
@@ -264,6 +269,29 @@ func TestATrialKnowsWhichLateStepNamedItsState(t *testing.T) {
 	w.want("order", w.view("a").InOrder(), "[1 3 2]")
 	_, changes := w.try("  - {from: open, action: count, to: locked}\n"+byName, 10)
 	w.want("changes", changes, "[]")
+}
+
+// By the times, the till was locked before the put. The migration keeps Spex from finding that out.
+func TestALateStepThatAMigrationStopsIsUnchecked(t *testing.T) {
+	for level, want := range map[uint32]string{feature.StoppedByMigration - 1: "false", feature.StoppedByMigration: "true"} {
+		w := newTillsAt(t, level, byName+"timeouts: {open: 1m}\n")
+		send := func(text string, happened time.Duration) {
+			cmd := w.command("a", text)
+			cmd.GetStep().EventTime = base.Add(happened).UnixNano()
+			w.do(cmd)
+		}
+		w.begin("a")
+		w.wait(time.Hour)
+		send("put", 10*time.Second)
+		w.migrate(byName + "timeouts: {open: 2m}\n")
+		send("lock", 9500*time.Millisecond)
+		entries, _ := w.s.Ledger("default", "till")
+		unchecked := slices.ContainsFunc(entries, func(e *ledger.Entry) bool {
+			outcome, _ := e.Outcome()
+			return outcome == ledger.TooLate
+		})
+		w.want(fmt.Sprint("unchecked at level ", level), unchecked, want)
+	}
 }
 
 func TestMigratedDeadlines(t *testing.T) {

@@ -88,7 +88,11 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		}
 	}
 	s.keepAdoption(rec)
-	return s.takeUnplaced(rec, p, c, req, reach.notAfter <= when.Time+when.Tolerance)
+	near := reach.notAfter <= when.Time+when.Tolerance
+	if s.level >= feature.StoppedByMigration && replays && reach.lowest <= in.migrated {
+		near = false // without the migration, the order by time would have been checked
+	}
+	return s.takeUnplaced(rec, p, c, req, near)
 }
 
 // takeUnplaced is the end of placeStep for a late step that cannot take its place. near is set if it is late only within the tolerance.

@@ -93,11 +93,7 @@ func TestASecondRestoreDoesNotLengthenAHold(t *testing.T) {
 // The second step came from a clock that was an hour ahead. Once both steps seem to be ahead, a replay finds a timeout between them.
 func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 	for level, want := range map[uint32]string{feature.ReplayAfterReset - 1: "true", feature.ReplayAfterReset: "false"} {
-		w := &tills{}
-		w.log, w.s = newShardLog(t)
-		w.catalog, w.c = newFormed(t, 1)
-		w.level = level
-		w.apply(byName + "transition_timeout: 6m\n")
+		w := newTillsAt(t, level, byName+"transition_timeout: 6m\n")
 		w.begin("a")
 		put := func(happened time.Duration) {
 			cmd := w.command("a", "put")

@@ -163,6 +163,8 @@ const (
 	HeldAnew = 11
 	// LoneMissed: a missed step that is all that its record stores has a place of its own among late steps.
 	LoneMissed = 11
+	// StoppedByMigration: a late step that cannot pass a migration is unchecked, even within the tolerance.
+	StoppedByMigration = 11
 	// ReplayAfterReset: a late step passes steps whose times a restore has set back only if that changes none of their findings.
 	ReplayAfterReset = 11
 	// Reconsider: a finding that a later step withdraws does not decide the order of the steps before it. And an unknown order
