@@ -421,12 +421,22 @@ func (s *servers) busiest() *node {
 // index and has the same state hash.
 func (s *servers) awaitAgreement(patience time.Duration) {
 	s.t.Helper()
+	s.tendUntilAgreement(patience, func() {})
+}
+
+// tendUntilAgreement is awaitAgreement, and calls tend before each comparison.
+func (s *servers) tendUntilAgreement(patience time.Duration, tend func()) {
+	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	c := s.dial()
+	var odd []string // of the last response, since the last call may only meet the deadline
 	for {
+		tend()
 		st, err := c.Status(ctx, true)
-		odd := drill.Disagreement(st)
+		if err == nil {
+			odd = drill.Disagreement(st)
+		}
 		if err == nil && odd == nil {
 			return
 		}

@@ -86,7 +86,8 @@ func TestFailpointMoving(t *testing.T) {
 			load.await(t, 400, 60*time.Second)
 			load.end(t)
 			load.check(t)
-			m.awaitAgreement(30 * time.Second)
+			// A node may still reach the failpoint: n2 leaves the catalog's group only after the status has ceased to list it.
+			m.tendUntilAgreement(30*time.Second, func() { m.reviveDead(t) })
 			if !t.Failed() {
 				m.cleanup()
 			}
