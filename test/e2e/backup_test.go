@@ -57,6 +57,7 @@ func (r *reporter) run(ctx context.Context, cl *client.Client, began, stop <-cha
 // five nodes with twice as many shards.
 func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	ctx := context.Background()
 	const timeout = 20 * time.Second
 	s := startServers(t, 3, "--shards", "4")

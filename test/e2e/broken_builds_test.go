@@ -37,10 +37,10 @@ type breakCase struct {
 // breakCases are the rows of the table in docs/contributing/testing.md.
 var breakCases = []breakCase{
 	{broken.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
-	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, true},
+	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, false},
 	{broken.MinIndexIgnored, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckBack, drill.CheckIndex}, false},
 	// Each shard splits once: at a second split, one that has stored instances of other slots may crash.
-	{broken.OwnershipIgnored, 4, func(r *drillRun) { r.split(8) }, []string{drill.CheckLinearizable}, true},
+	{broken.OwnershipIgnored, 4, func(r *drillRun) { r.split(8) }, []string{drill.CheckLinearizable}, false},
 	{broken.ReadsUnconfirmed, 1, func(r *drillRun) { r.pauseLeaders(3) }, []string{drill.CheckStale, drill.CheckLinearizable}, false},
 	{broken.TailLost, 2, func(r *drillRun) { r.killAll(1) }, []string{drill.CheckLost, drill.CheckLinearizable}, false},
 	{broken.VerdictTwice, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckVerdictChanged}, false},

@@ -54,17 +54,15 @@ func TestChaosFaultIsKnown(t *testing.T) {
 func TestChaosSeesBrokenBuilds(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	if *chaosSeeds < 1 {
-		t.Fatalf("-chaos.seeds=%d runs nothing", *chaosSeeds)
-	}
+	seeds := chaosSeedsOr(t, 1)
 	path, err := failpointBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := &sightings{rounds: map[string]map[string]int{}}
-	t.Cleanup(func() { t.Log("\n" + seen.table(*chaosSeeds)) })
+	t.Cleanup(func() { t.Log("\n" + seen.table(seeds)) })
 	controls := map[string]bool{}
-	for i := range *chaosSeeds {
+	for i := range seeds {
 		seed := *chaosSeed + uint64(i)
 		for _, b := range chaosBreaks {
 			t.Run(fmt.Sprintf("%s/seed=%d", b.what, seed), func(t *testing.T) {

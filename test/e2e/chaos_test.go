@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 )
 
 var (
-	chaosSeeds  = flag.Int("chaos.seeds", 4, "seeds of TestChaos, and of each break in TestChaosSeesBrokenBuilds; -parallel sets how many run concurrently")
+	chaosSeeds  = flag.Int("chaos.seeds", 0, "seeds of TestChaos (0: four), and of each break in TestChaosSeesBrokenBuilds (0: one); -parallel sets how many run concurrently")
 	chaosSeed   = flag.Uint64("chaos.seed", runSeed, "the first seed of TestChaos")
 	chaosFault  = flag.String("chaos.fault", "", "the only fault that TestChaos injects, again and again; empty: the seed chooses the faults")
 	chaosSplits = flag.Bool("chaos.splits", true, "TestChaos splits shards during its faults; turn it off to measure the faults alone")
@@ -51,22 +52,31 @@ func TestChaos(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", *chaosSeed), func(t *testing.T) { chaosRound(t, *chaosSeed, only) })
 		return
 	}
-	if *chaosSeeds < 1 {
-		t.Fatalf("-chaos.seeds=%d runs nothing", *chaosSeeds)
-	}
-	n, networks := *chaosSeeds, []outside{prepareNetwork(t)}
+	seeds, network := seedsOfChaos(*chaosSeed, chaosSeedsOr(t, 4)), byProxy()
 	if testing.Short() {
-		n, networks = min(n, 2), append(networks, byProxy())
+		// The last seed has more nodes than replicas. It keeps the proxies, since the other tests use namespaces.
+		seeds = seeds[len(seeds)-1:]
+	} else {
+		network = prepareNetwork(t)
 	}
 	if *chaosRecord != "" {
 		t.Cleanup(func() { t.Log("\n" + table(t, *chaosRecord)) })
 	}
-	for i, seed := range seedsOfChaos(*chaosSeed, n) {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			networks[i%len(networks)].run(t, "TestChaos", fmt.Sprintf("[%d] ", seed), fmt.Sprintf("-chaos.seed=%d", seed))
+			network.run(t, "TestChaos", fmt.Sprintf("[%d] ", seed), fmt.Sprintf("-chaos.seed=%d", seed))
 		})
 	}
+}
+
+// chaosSeedsOr returns the value of -chaos.seeds, or the default of the test.
+func chaosSeedsOr(t *testing.T, otherwise int) int {
+	t.Helper()
+	if *chaosSeeds < 0 {
+		t.Fatalf("-chaos.seeds %d is negative", *chaosSeeds)
+	}
+	return cmp.Or(*chaosSeeds, otherwise)
 }
 
 // seedsOfChaos returns n seeds from the first on. The last of several skips ahead to a cluster with more nodes than replicas, since

@@ -73,6 +73,7 @@ func TestDrillAgents(t *testing.T) {
 // network, and measures the effect.
 func TestDrillIsolates(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	if !inNetwork(t) {
 		return
 	}

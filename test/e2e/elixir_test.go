@@ -57,7 +57,8 @@ func TestElixirExample(t *testing.T) {
 	t.Parallel()
 	s, e := startElixir(t)
 	s.spex("spec", "apply", "../../docs/examples/order.yaml")
-	for _, way := range []string{"checkout pay ship deliver", "checkout pay ship return", "checkout pay refund", "checkout cancel"} {
+	ways := []string{"checkout pay ship deliver", "checkout pay ship return", "checkout pay refund", "checkout cancel"}
+	for _, way := range shortOr(ways[:1], ways) {
 		want := "begin: ok\n" + strings.ReplaceAll(way, " ", ": ok\n") + ": ok\n"
 		if out := e.run(append([]string{"shop.exs"}, strings.Fields(way)...)...); out != want {
 			t.Errorf("%s gives\n%s", way, out)

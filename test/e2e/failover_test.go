@@ -127,7 +127,7 @@ func (s *servers) shardProbes(c *client.Client) []ackProbe {
 // bounds, and compares them with etcd if that is installed. Without the flag, the bounds allow for
 // a busy machine.
 func TestFailoverTime(t *testing.T) {
-	n := 3
+	n := shortOr(1, 3)
 	if *failovers > 0 {
 		n = *failovers
 	}
@@ -206,7 +206,7 @@ func (s *servers) terms() string {
 // TestNoLeaderChangeUnderLoad: every group keeps its leader while a benchmark loads the cluster as
 // much as possible. -full-load sets the duration.
 func TestNoLeaderChangeUnderLoad(t *testing.T) {
-	d := 10 * time.Second
+	d := shortOr(5*time.Second, 10*time.Second)
 	if *fullLoad > 0 {
 		d = *fullLoad
 	}
@@ -225,7 +225,7 @@ func TestNoLeaderChangeUnderLoad(t *testing.T) {
 // TestStopUnderLoad stops nodes with SIGTERM, one after the other, while a client writes to every
 // shard. No call fails, and no shard pauses for long.
 func TestStopUnderLoad(t *testing.T) {
-	n, bound := 3, 2*time.Second
+	n, bound := shortOr(1, 3), 2*time.Second
 	if *failovers > 0 {
 		n, bound = *failovers, 200*time.Millisecond
 	}

@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,6 +69,10 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	long.AtOnce(4)
+	flag.Parse()
+	if testing.Short() {
+		long.DiskInMemory() // a kill loses no written data on either kind of disk
+	}
 	if binary = os.Getenv("SPEX_E2E_BINARY"); binary != "" {
 		os.Exit(m.Run())
 	}
@@ -91,6 +96,14 @@ func skipIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Skipf("NOT RUN with -short: go test -tags e2e ./test/e2e/ -timeout 1h -v -run '%s'", exactly(t.Name()))
 	}
+}
+
+// shortOr returns its first argument with -short, and its second otherwise.
+func shortOr[T any](short, whole T) T {
+	if testing.Short() {
+		return short
+	}
+	return whole
 }
 
 // exactly returns the pattern for -run that selects one test or subtest.

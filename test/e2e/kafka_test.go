@@ -165,6 +165,9 @@ func TestKafkaWithAKilledConsumer(t *testing.T) {
 	for envelope, e := range kafkaEnvelopes {
 		t.Run(envelope, func(t *testing.T) {
 			t.Parallel()
+			if envelope != "debezium" {
+				skipIfShort(t)
+			}
 			k := newKafkaTrial(t, envelope)
 			events, histories := jobEvents(envelope, 200)
 			var lines []string

@@ -100,6 +100,9 @@ func TestPostgresMaintenance(t *testing.T) {
 		seed := runSeed - 1 + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
+			if i > 0 {
+				skipIfShort(t)
+			}
 			s := &maintainedShop{random: rand.New(rand.NewPCG(seed, 1)), identity: []string{"default", "full"}[seed%2], bounds: map[string]int64{}}
 			s.database = openPartitionedShop(t, s.identity)
 			s.restart()

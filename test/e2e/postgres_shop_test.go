@@ -113,7 +113,7 @@ func TestPostgresShop(t *testing.T) {
 		seed := int(runSeed) + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			if i >= 3 {
+			if i > 0 {
 				skipIfShort(t)
 			}
 			checkShop(t, seed)

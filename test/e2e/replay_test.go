@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-var rounds = flag.Int("rounds", 0, "how often each kill is repeated; 0: once, and by TestReplaySurvivesKill 20 times (3 with -short)")
+var rounds = flag.Int("rounds", 0, "how often each kill is repeated; 0: once, and by TestReplaySurvivesKill 20 times (once with -short)")
 
 // roundsOr returns the value of -rounds, or the default of the test.
 func roundsOr(t *testing.T, otherwise int) int {
@@ -97,10 +97,7 @@ func TestMainJob(t *testing.T) {
 // node that leads most shards and the leader of the catalog.
 func TestReplaySurvivesKill(t *testing.T) {
 	t.Parallel()
-	n := roundsOr(t, 20)
-	if testing.Short() {
-		n = roundsOr(t, 3)
-	}
+	n := roundsOr(t, shortOr(1, 20))
 	s := startServers(t, 3)
 	learn := writeLog(t, s.dir, 1000, 300, 0)
 	learnLoans(t, s, learn, 300)

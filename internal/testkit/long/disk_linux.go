@@ -10,7 +10,11 @@ import (
 func DiskInMemory() {
 	const dir, room = "/dev/shm", 4 << 30
 	var fs syscall.Statfs_t
-	if os.Getenv("TMPDIR") == "" && syscall.Statfs(dir, &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= room {
+	if os.Getenv("TMPDIR") != "" || syscall.Statfs(dir, &fs) != nil {
+		return
+	}
+	runsPrograms := fs.Flags&syscall.MS_NOEXEC == 0
+	if runsPrograms && fs.Bavail*uint64(fs.Bsize) >= room {
 		_ = os.Setenv("TMPDIR", dir) // never fails for this name
 	}
 }
