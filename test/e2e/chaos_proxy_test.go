@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 )
@@ -327,25 +326,4 @@ func (w *network) owner(c net.Conn) *host {
 		}
 	}
 	return nil
-}
-
-// inodeOf returns the inode of the socket of a connection on this machine.
-func inodeOf(local, remote *net.TCPAddr) (string, error) {
-	text, err := os.ReadFile("/proc/net/tcp")
-	if err != nil {
-		return "", err
-	}
-	want := []string{kernelAddress(local), kernelAddress(remote)}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 9 && f[1] == want[0] && f[2] == want[1] {
-			return f[9], nil
-		}
-	}
-	return "", fmt.Errorf("no connection from %s to %s", local, remote)
-}
-
-// kernelAddress formats an IPv4 address as /proc/net/tcp does on a little-endian machine.
-func kernelAddress(a *net.TCPAddr) string {
-	ip := a.IP.To4()
-	return fmt.Sprintf("%02X%02X%02X%02X:%04X", ip[3], ip[2], ip[1], ip[0], a.Port)
 }

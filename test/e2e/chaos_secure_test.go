@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spexio/spex/internal/drillkit"
 )
@@ -27,7 +28,8 @@ func (a *arena) secure() {
 // token to every node until the test ends. The nodes must serve.
 func (a *arena) admitCallers() {
 	a.t.Helper()
-	a.admin = a.connect(a.nodes...)
+	// For many calls of an admin a node first asks all others, and waits two seconds for one that is silent.
+	a.admin = a.connectWith(a.token, 5*time.Second, a.nodes...)
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
 	tokens, err := drillkit.CreateTokens(ctx, a.dial())

@@ -119,12 +119,18 @@ func (s *servers) connect(nodes ...*node) *client.Client {
 // connectAs is connect with another token.
 func (s *servers) connectAs(token string, nodes ...*node) *client.Client {
 	s.t.Helper()
+	return s.connectWith(token, 500*time.Millisecond, nodes...)
+}
+
+// connectWith is connectAs with another timeout for each attempt.
+func (s *servers) connectWith(token string, attempt time.Duration, nodes ...*node) *client.Client {
+	s.t.Helper()
 	var addrs []string
 	for _, nd := range nodes {
 		addrs = append(addrs, nd.client)
 	}
 	c, err := client.Dial(context.Background(), s.identifiedAs(token, client.Options{
-		Addresses: addrs, AttemptTimeout: 500 * time.Millisecond, BackoffBase: 10 * time.Millisecond, BackoffMax: 100 * time.Millisecond,
+		Addresses: addrs, AttemptTimeout: attempt, BackoffBase: 10 * time.Millisecond, BackoffMax: 100 * time.Millisecond,
 	}))
 	if err != nil {
 		s.t.Fatal(err)

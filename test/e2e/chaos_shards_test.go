@@ -19,26 +19,13 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// patientAdmin returns a client for calls about all shards, which share the time of an attempt. The attempts of r.a.admin are too short
-// for that. The caller must close the client.
-func (r *round) patientAdmin(ctx context.Context) *client.Client {
-	r.a.t.Helper()
-	patient, err := client.Dial(ctx, r.a.identifiedAs(r.a.secrets.Admin, client.Options{Addresses: r.a.addresses(), AttemptTimeout: 5 * time.Second}))
-	if err != nil {
-		r.a.t.Fatal(err)
-	}
-	return patient
-}
-
 // askForShards has the cluster begin to split more shards.
 func (r *round) askForShards(more int) {
 	r.a.t.Helper()
 	r.shards += more
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
-	patient := r.patientAdmin(ctx) // a node first asks all others, and waits two seconds for one that is silent
-	defer patient.Close()
-	if _, err := patient.SetShards(ctx, uint32(r.shards), false); err != nil {
+	if _, err := r.a.admin.SetShards(ctx, uint32(r.shards), false); err != nil {
 		r.a.t.Fatalf("ask for %d shards: %v", r.shards, err)
 	}
 	r.note("asked for %d shards", r.shards)
@@ -56,11 +43,9 @@ func (r *round) awaitShards() {
 func (r *round) checkCounts(ctx context.Context) {
 	t := r.a.t
 	t.Helper()
-	patient := r.patientAdmin(ctx)
-	defer patient.Close()
 	listed := map[string]bool{}
 	var steps, counted, held uint64
-	for in, err := range patient.List(ctx, client.ListFilter{PageSize: client.MaxPage}) {
+	for in, err := range r.a.admin.List(ctx, client.ListFilter{PageSize: client.MaxPage}) {
 		if err != nil || listed[in.GetId()] {
 			t.Fatalf("the list fails, or has an instance twice: %v, %v", err, in)
 		}
@@ -71,7 +56,7 @@ func (r *round) checkCounts(ctx context.Context) {
 	for _, sh := range r.a.clusterStatus().GetShards() {
 		held += sh.GetInstances()
 	}
-	model, err := patient.ReadModel(ctx, &spexv1.GetModelRequest{Spec: "probe"})
+	model, err := r.a.admin.ReadModel(ctx, &spexv1.GetModelRequest{Spec: "probe"})
 	if err != nil || len(model.GetFailures()) > 0 {
 		t.Fatalf("read the model of the probes: %v, %v", err, model.GetFailures())
 	}
