@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // TestWhoRaisesTheFeatureLevel: groups write entries that the oldest node can read, and the
@@ -42,6 +43,10 @@ func TestWhoRaisesTheFeatureLevel(t *testing.T) {
 	check("of the release before", false, 1)
 	do(node("a", fsm.FeatureLevel))
 	check("one node is upgraded", false, 1)
+	// This catalog has no group, so the refusal must come without a proposal, at which node b would halt.
+	if _, err := c.raise(t.Context(), ""); fsm.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL {
+		t.Errorf("raised beside an old node: %v", err)
+	}
 	do(node("b", fsm.FeatureLevel))
 	check("all nodes are upgraded", true, 1)
 	do(&statev1.Command{Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: fsm.FeatureLevel}}})

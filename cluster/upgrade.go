@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -40,15 +41,18 @@ func (c *catalog) raiseLoop(ctx context.Context) {
 
 // mayRaise reports whether every node of the cluster knows the level of this build.
 func (c *catalog) mayRaise(cluster fsm.Cluster) bool {
-	if cluster.ID == "" || cluster.FeatureLevel >= fsm.FeatureLevel {
-		return false
-	}
+	return cluster.ID != "" && cluster.FeatureLevel < fsm.FeatureLevel && c.checkNodesUpgraded() == nil
+}
+
+// checkNodesUpgraded returns a refusal if a node does not know the level of this build.
+func (c *catalog) checkNodesUpgraded() error {
 	for _, node := range c.machine.Nodes() {
 		if node.GetFeatureLevel() < fsm.FeatureLevel {
-			return false
+			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first",
+				node.GetName(), node.GetFeatureLevel(), fsm.FeatureLevel)
 		}
 	}
-	return true
+	return nil
 }
 
 // writeLevel is the feature level of the entries that the groups on this node write.
@@ -56,14 +60,21 @@ func (c *catalog) writeLevel() uint32 {
 	return min(max(c.machine.Cluster().FeatureLevel, 1), fsm.FeatureLevel)
 }
 
-// raise raises the feature level of the cluster to that of this build. The catalog refuses it while a node does
+// raise raises the feature level of the cluster to that of this build. It refuses while a node does
 // not know that level. An empty principal stands for the caller.
 func (c *catalog) raise(ctx context.Context, principal string) (*fsm.CatalogResult, error) {
+	// The catalog checks again. But a node of feature level 1 would halt at the command.
+	if err := c.checkNodesUpgraded(); err != nil {
+		return nil, err
+	}
 	return c.propose(ctx, &statev1.Command{Principal: principal, Kind: &statev1.Command_RaiseFeatureLevel{RaiseFeatureLevel: &statev1.RaiseFeatureLevel{Level: fsm.FeatureLevel}}})
 }
 
 // FinishUpgrade raises the feature level of the cluster to that of this build.
 func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest) (*spexv1.FinishUpgradeResponse, error) {
+	if err := n.catalog.refresh(ctx); err != nil {
+		return nil, err
+	}
 	res, err := n.catalog.raise(ctx, "")
 	if err != nil {
 		return nil, err

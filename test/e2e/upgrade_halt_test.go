@@ -100,7 +100,7 @@ func (s *servers) halts() (n int) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		n += strings.Count(string(log), "the group halts on this node")
+		n += strings.Count(string(log), "group halts on this node")
 	}
 	return n
 }

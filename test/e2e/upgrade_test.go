@@ -166,4 +166,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	wallets.check(c)
 	tanks.check()
 	s.awaitAgreement(time.Minute)
+	if halts := s.halts(); halts > 0 { // the upgrade of a node may end its halt unnoticed
+		t.Errorf("replicas have halted %d times", halts)
+	}
 }
