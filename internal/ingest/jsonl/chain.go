@@ -135,7 +135,7 @@ func (c *chain) begin() (*tail, error) {
 	if c.unwatched && c.doubt(l.former, f.cursor.Modified) {
 		f.noteGap("the log had no record when it was last read: if it has been rotated since, lines may be lost", "file", f.File)
 	}
-	if c.empty, c.unwatched = nil, false; l.present != nil && len(l.present.head) == 0 {
+	if c.empty, c.unwatched = nil, false; l.present != nil && !l.present.hasBegun() {
 		c.empty = l.present.FileInfo
 	}
 	t, err := first(changedAfter(l.former, f.cursor.Modified), l.present)
@@ -251,7 +251,7 @@ func changedAfter(list []entry, at time.Time) []entry {
 
 // first returns the first of the files that is not empty. It closes present unless it returns it.
 func first(former []entry, present *logFile) (*tail, error) {
-	if len(former) == 0 && present != nil && len(present.head) > 0 {
+	if len(former) == 0 && present != nil && present.hasBegun() {
 		return &tail{logFile: present, offset: present.start}, nil
 	}
 	present.close()

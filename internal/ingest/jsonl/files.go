@@ -93,6 +93,11 @@ func (f *logFile) close() {
 	}
 }
 
+// hasBegun reports whether the head can show a truncation. The first few bytes of a line cannot: the next text may begin with them too.
+func (f *logFile) hasBegun() bool {
+	return len(f.head) == edgeBytes || bytes.IndexByte(f.head, '\n') >= 0 || f.packed() || f.packedOtherwise()
+}
+
 func (f *logFile) packed() bool { return bytes.HasPrefix(f.head, gzipMagic) }
 
 // from returns the text of the file from an offset on, whatever happens to the file meanwhile.

@@ -320,3 +320,14 @@ func TestNamesOfRotatedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestATruncationIsSeenAfterHalfAFirstLine(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.write(1, 4)
+		w.restart()
+		w.write(2, 0)
+		w.copyTruncate(false)
+		w.write(2, 0)
+		w.check(0)
+	})
+}
