@@ -122,6 +122,9 @@ func anyDiscoverySession(s session, rounds int) {
 			lines += fmt.Sprintf(`{"job":%d,"old":%q,"status":%q,"did":"do-%d","new":%t}`+"\n", job, old, status, r.IntN(4), r.IntN(10) < 1 || !known && r.IntN(2) == 0)
 			states[job] = status
 		}
+		// The gate fails if all records only adopt their instances.
+		lines += `{"job":8,"old":"","status":"start","did":"do-0","new":false}` + "\n"
+		lines += `{"job":8,"old":"start","status":"true","did":"do-1","new":false}` + "\n"
 		s.sh.stdin, s.sh.env["SPEX_NAMESPACE"] = lines, fmt.Sprint("seed-", seed)
 		s.writeMapping(steps[seed%uint64(len(steps))])
 		s.says("spec discover m.yaml --out job.yaml", 0)

@@ -188,6 +188,9 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 			for _, f := range got.findings {
 				kinds[f.kind] = true
 			}
+			if may.withdraw { // only then can the timers come before a step that was in time
+				got.findings = without(got.findings, possible[0].unproven)
+			}
 			faults := disagreements(got, possible, records[0], untold && !w.mustBeNew(records[0]))
 			if len(faults) == 0 {
 				continue

@@ -119,10 +119,13 @@ func (s *source) someHoursLater() int { return s.written + 10 + s.IntN(8) }
 func (p *trip) backfill(begins bool) {
 	s := p.source(begins)
 	s.grow(lastHour)
-	var summary struct{ Effects struct{ Unknown int } }
+	var summary struct{ Effects map[string]int }
 	p.must(json.Unmarshal(p.spex("ingest", s.mapping(false, ""), "-o", "json"), &summary))
-	if skipped := p.expect(lastHour, s.may); summary.Effects.Unknown != skipped {
-		p.Errorf("ingest counts %d records of unknown instances, want %d", summary.Effects.Unknown, skipped)
+	skipped := p.expect(lastHour, s.may)
+	// After a timeout, ingest sends a record again, and hears only that it was read.
+	unknown, resent := summary.Effects["unknown"], summary.Effects["already_read"]
+	if skipped < unknown || skipped > unknown+resent {
+		p.Errorf("ingest counts %v, want %d records of unknown instances", summary.Effects, skipped)
 	}
 }
 

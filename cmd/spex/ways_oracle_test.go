@@ -84,6 +84,8 @@ type verdict struct {
 	adoptedIn string
 	// doubtful has the rules that name an action which a step may or may not have had. Only the oracle sets it.
 	doubtful []string
+	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings stay.
+	unproven []finding
 }
 
 // happening is a step, with all that its record left open filled in.
@@ -327,7 +329,10 @@ func (d naiveDeadline) judge(s naiveSpec, steps []happening, end int, v *verdict
 			some, every := s.openAfter(d, h.unseenFrom, h.state, waiting["all"])
 			if had && mayMeet { // a deadline that has passed is a finding if the timers were first, and is unchecked otherwise
 				v.doubtful = append(v.doubtful, d.name)
-				for key := range open {
+				for key, o := range open {
+					if h.hour <= o.passes {
+						v.unproven = append(v.unproven, finding{"rule_overdue", d.name, o.opened})
+					}
 					closeAt(key, h.hour)
 				}
 				clear(waiting)
