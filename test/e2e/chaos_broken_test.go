@@ -17,8 +17,8 @@ import (
 	"github.com/spexio/spex/internal/sys/broken"
 )
 
-// oneWriter is the error that a probe gets when its instance has gone back to an earlier sequence
-// number. A probe is the only writer of its instance, so the cluster has lost acknowledged writes.
+// oneWriter is the error that a probe gets when its instance has another sequence number than it expects.
+// A probe is the only writer of its instance, so the cluster has lost acknowledged writes, or has not recognised a retry.
 // The round ends with this error before package drill checks anything.
 const oneWriter = "SEQUENCE_MISMATCH"
 
@@ -30,7 +30,7 @@ var chaosBreaks = []struct {
 	seen  []string
 }{
 	{broken.AckBeforeCommit, "kill-leader", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
-	{broken.DedupeOff, "kill-one", []string{drill.CheckTwice, drill.CheckRetry}},
+	{broken.DedupeOff, "kill-one", []string{drill.CheckTwice, drill.CheckRetry, oneWriter}},
 	{broken.ReadsUnconfirmed, "pause-leader", []string{drill.CheckStale, drill.CheckLinearizable}},
 	{broken.TailLost, "kill-all", []string{drill.CheckLost, drill.CheckLinearizable, oneWriter}},
 	{broken.VerdictTwice, "kill-one", []string{drill.CheckVerdictChanged}},
