@@ -105,7 +105,18 @@ func usageOf(pid int) (usage, error) {
 	if err != nil {
 		return usage{}, err
 	}
-	u := usage{files: len(files)}
+	// A shard makes its store with its first checkpoint, which may come at any time. So a file of a store counts only if it is
+	// deleted, or is a table that is open twice.
+	var u usage
+	seen := map[string]bool{}
+	for _, f := range files {
+		path, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, f.Name())) // one that has just been closed counts
+		leaked := strings.HasSuffix(path, " (deleted)") || seen[path] && filepath.Ext(path) == ".sst"
+		if leaked || !strings.Contains(path, "/state/db/") {
+			u.files++
+		}
+		seen[path] = true
+	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return usage{}, err
