@@ -150,8 +150,19 @@ func mergeSteps(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviat
 	for _, d := range steps {
 		delete(owed, keyOf(d)) // it still has its withdrawals
 	}
+	// The shard that has counted a step may also be silent. Its withdrawal must not hide a step of another version then.
+	retired := map[string]uint64{}
+	for _, a := range answers {
+		for _, part := range a.GetList() {
+			if part.GetSpecVersion() == 0 {
+				retired[part.GetId()] += part.GetCount()
+			}
+		}
+	}
 	for key, n := range owed {
+		n = min(n, retired[key.ID()])
 		if n > 0 {
+			retired[key.ID()] -= n
 			key.Version = 0
 			part := triage.Part(key)
 			part.Withdrawn = n

@@ -38,6 +38,10 @@ func TestAWithdrawalCountsWhileOnlyOneShardHasTheVersion(t *testing.T) {
 		}
 		return &spexv1.ListDeviationsResponse{Deviations: []*spexv1.DeviationInfo{d}}
 	}
+	withoutParent := []*spexv1.ListDeviationsResponse{answer(1, 0, 1), answer(2, 1, 0)}
+	if _, debts := mergeSteps(withoutParent, &spexv1.ListDeviationsRequest{}); len(debts) > 0 {
+		t.Errorf("a withdrawal of version 1 hides a step of version 2: %v", debts)
+	}
 	for onParent := range uint64(2) {
 		for count, want := range map[uint64][]uint64{1: nil, 3: {2}} {
 			s := Service{Catalog: fsm.NewCatalog(), Now: time.Now, Ask: func(context.Context, *spexv1.ListDeviationsRequest) Answers {
