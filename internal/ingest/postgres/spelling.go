@@ -111,7 +111,7 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 			return ofSink(ctx, err)
 		}
 		if m.Canonical {
-			return s.fitValues(ctx, m)
+			return s.explainCanonical(ctx)
 		}
 	}
 	was := m.Canonical
@@ -128,7 +128,7 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 	}
 	columns := listSpelled(spelled)
 	if outdated {
-		s.warnOnce("this mapping began with an earlier release or feature level, or was written for one, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
+		s.warnOnce("this mapping began with an earlier release or feature level, so it reads " + columns + " as PostgreSQL prints them: char(n) with blanks, " +
 			"citext with capitals, money as text. " + hintPrinted + ". Otherwise set 'values: canonical', and run 'spex ingest drop-slot'")
 		return nil
 	}
@@ -140,20 +140,20 @@ func (s *session) chooseValues(ctx context.Context, m *memo) (err error) {
 		"take it back, or run 'spex ingest drop-slot', so that all rows are read again", s.Values, columns)}
 }
 
-// fitValues gives a mapping without a past printed values after all, if none of its columns can work with canonical ones.
-func (s *session) fitValues(ctx context.Context, m *memo) error {
+// explainCanonical tells how a new mapping reads its values, and warns if it expects printed ones. It switches nothing: the same
+// column may give ids that rely on canonical values.
+func (s *session) explainCanonical(ctx context.Context) error {
 	columns, err := s.spelledColumns(ctx)
 	if err != nil || len(columns) == 0 {
 		return err
 	}
-	m.Canonical = slices.ContainsFunc(columns, func(c spelledColumn) bool {
-		return s.Expected == nil || !c.needsPrinted(s.Expected(c.table, c.name))
-	})
-	if m.Canonical {
-		s.Log.Info("this mapping reads " + listSpelled(columns) + " as PostgreSQL compares them: char(n) without blanks, citext in lower case, money as a number. " +
-			"If it was written for release 7fc1694 or earlier, run 'spex ingest drop-slot', and give --values printed")
+	text := "this mapping reads " + listSpelled(columns) + " as PostgreSQL compares them: char(n) without blanks, citext in lower case, money as a number. " +
+		"If it was written for release 7fc1694 or earlier, run 'spex ingest drop-slot', and give --values printed"
+	expectsPrinted := func(c spelledColumn) bool { return s.Expected != nil && c.needsPrinted(s.Expected(c.table, c.name)) }
+	if slices.ContainsFunc(columns, expectsPrinted) {
+		s.warnOnce("a comparison or a state can never match, since " + text)
 	} else {
-		s.warnOnce("this mapping or its specification expects blanks, capitals or money as text, so it reads " + listSpelled(columns) + " as PostgreSQL prints them. " + hintPrinted)
+		s.Log.Info(text)
 	}
 	return nil
 }

@@ -194,18 +194,19 @@ func TestAMappingKeepsTheValuesWithWhichItBegan(t *testing.T) {
 	}
 }
 
-func TestANewMappingGetsTheValuesThatItExpects(t *testing.T) {
+func TestANewMappingIsWarnedIfItExpectsPrintedValues(t *testing.T) {
 	for _, c := range []struct {
 		typ, value string
 		expects    source.Expectation
 		want       string
+		warns      bool
 	}{
-		{"citext", "A", source.Expectation{Texts: []string{"A", "B"}}, "A"},
-		{"citext", "A", source.Expectation{Texts: []string{"a", "Deleted"}}, "a"},
-		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "BB"}}, "A "},
-		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "A"}}, "A"},
-		{"money", "1", source.Expectation{IsText: true}, "$1.00"},
-		{"money", "1.25", source.Expectation{Texts: []string{""}}, "1.25"},
+		{"citext", "A", source.Expectation{Texts: []string{"A", "B"}}, "a", true},
+		{"citext", "A", source.Expectation{Texts: []string{"a", "Deleted"}}, "a", false},
+		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "BB"}}, "A", true},
+		{"char(2)", "A", source.Expectation{Texts: []string{"A ", "A"}}, "A", false},
+		{"money", "1.25", source.Expectation{IsText: true}, "1.25", true},
+		{"money", "1.25", source.Expectation{Texts: []string{""}}, "1.25", false},
 	} {
 		f := newFixture(t, shared, "create extension citext; create table t (id int primary key, state "+c.typ+"); insert into t values (1, '"+c.value+"');"+published)
 		f.expected = func(table, column string) source.Expectation {
@@ -214,6 +215,9 @@ func TestANewMappingGetsTheValuesThatItExpects(t *testing.T) {
 		r := f.start()
 		f.wantHistories("map[1:~" + c.want + "]")
 		f.wantText(f.logged(), "reads t.state as PostgreSQL", "--values printed")
+		if warns := strings.Contains(f.logged(), "can never match"); warns != c.warns {
+			t.Errorf("%s with %+v: a warning is %t", c.typ, c.expects, warns)
+		}
 		r.stop()
 	}
 }
