@@ -206,12 +206,9 @@ func TestDrillFindsWhatIsBroken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ordinary := binary
-	binary = path
-	defer func() { binary = ordinary }()
 	dir := t.TempDir()
 	env := append(os.Environ(), broken.Env+"="+string(broken.DedupeOff), "TMPDIR="+dir)
-	r := startSpex(t, env, "drill", "--dev", "--shards", "2", "--groups", "4", "--count", "1", "--faults", "pause", "--hold", "500ms", "--settle", "3s", "-o", "json").wait()
+	r := startCommand(t, path, env, "drill", "--dev", "--shards", "2", "--groups", "4", "--count", "1", "--faults", "pause", "--hold", "500ms", "--settle", "3s", "-o", "json").wait()
 	report := decode[drillReport](t, r.stdout)
 	var checks []string
 	for _, v := range report.Violations {
