@@ -189,7 +189,9 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 				kinds[f.kind] = true
 			}
 			if may.withdraw { // only then can the timers come before a step that was in time
-				got.findings = without(got.findings, possible[0].unproven)
+				// The missed step may open a deadline in the same hour, whose finding looks the same and must be there.
+				extra := without(got.findings, possible[0].findings)
+				got.findings = append(without(got.findings, extra), without(extra, possible[0].unproven)...)
 			}
 			faults := disagreements(got, possible, records[0], untold && !w.mustBeNew(records[0]))
 			if len(faults) == 0 {
