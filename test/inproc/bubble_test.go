@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,6 +48,7 @@ func requestIDOfBubble() string {
 type part struct {
 	testing.TB
 	name     string
+	mu       sync.Mutex // guards cleanups: any goroutine of the part may add one
 	cleanups []func()
 }
 
@@ -71,8 +73,13 @@ func (p *part) clean() {
 }
 
 func (p *part) Name() string                { return p.TB.Name() + "/" + p.name }
-func (p *part) Cleanup(f func())            { p.cleanups = append(p.cleanups, f) }
 func (p *part) prefixed(text string) string { return p.name + ": " + text }
+
+func (p *part) Cleanup(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cleanups = append(p.cleanups, f)
+}
 
 func (p *part) FailNow() {
 	p.Fail()
