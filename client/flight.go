@@ -138,6 +138,7 @@ func (f *flight) board() bool {
 		f.next = f.link.ep
 		return false
 	}
+	f.renewCatalogIndex()
 	limit := f.c.opts.AttemptTimeout
 	if _, ok := f.ctx.Deadline(); !ok {
 		if left := max(f.c.opts.Timeout-time.Since(f.begun), 1); limit <= 0 || left < limit {
@@ -145,6 +146,13 @@ func (f *flight) board() bool {
 		}
 	}
 	return f.link.start(f, limit)
+}
+
+// renewCatalogIndex comes after the check of the cluster: a new cluster may never reach the index of the former one.
+func (f *flight) renewCatalogIndex() {
+	if begin, ok := f.req.(*spexv1.InitInstanceRequest); ok {
+		begin.MinCatalogIndex = f.c.CatalogIndex()
+	}
 }
 
 // wait returns the error of the flight once it has ended.
@@ -206,9 +214,7 @@ func (f *flight) repeat() error {
 		if err := f.c.clock.correct(ctx, ep, f.timed()); err != nil {
 			return false, err
 		}
-		if begin, ok := f.req.(*spexv1.InitInstanceRequest); ok {
-			begin.MinCatalogIndex = f.c.CatalogIndex() // a new cluster may never reach the index of the former one
-		}
+		f.renewCatalogIndex()
 		sent, err = f.invoke(ctx, ep)
 		return sent, f.settle(sent, err)
 	})
