@@ -54,6 +54,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 				resp.BlindSpots = append(resp.BlindSpots, part)
 			}
 		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
+		case isVoidAndDeleted(catalog, e):
 		case e.Kind != ledger.Unchecked:
 			listed = append(listed, e)
 		case len(e.Recent) > 0 && e.Rule == "":
@@ -74,6 +75,13 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	}
 	resp.Checked = slices.AppendSeq(leftOut.checked(catalog), maps.Values(r.checked))
 	return resp
+}
+
+// isVoidAndDeleted reports whether all findings of an entry are withdrawn, and its version is deleted. The time of such an entry would
+// bring back what other shards have found before the deletion.
+func isVoidAndDeleted(catalog *fsm.Catalog, e *ledger.Entry) bool {
+	void := e.Withdrawn > 0 && e.Count == e.Withdrawn && e.Course.End(e.Last) == 0
+	return void && Decisions{catalog}.ofDeleted(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, e.Last)
 }
 
 // horizonOf returns a horizon behind which only the deadlines lie that a request asks about.
