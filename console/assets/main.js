@@ -57,7 +57,9 @@ function show() {
 const trouble = (...text) => {
   const el = byId('trouble');
   el.hidden = !text.length;
-  el.replaceChildren(h('span', null, text));
+  const line = h('span', null, text);
+  // Each attempt repeats the same trouble. A new line would lose the focus and a click that is under way.
+  if (!line.isEqualNode(el.firstChild)) el.replaceChildren(line);
 };
 
 // load asks for the data of the page again. What is on the page stays until the answer is there.
