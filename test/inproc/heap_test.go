@@ -1,6 +1,7 @@
-// Without cgo, the caches and write buffers of Pebble are part of the heap, and hide what these tests look for.
+// Without cgo, the caches and write buffers of Pebble are part of the heap, and hide what these tests look for. Under the race
+// detector, Pebble puts them there in half of all processes.
 
-//go:build cgo
+//go:build cgo && !race
 
 package inproc
 
