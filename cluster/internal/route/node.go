@@ -38,7 +38,6 @@ type Node struct {
 type Group interface {
 	Leader() (id string, known bool)
 	Changes() <-chan struct{}
-	Members() (voters, nonvoters []string)
 }
 
 // NotHere returns the error of a node without an open replica of a shard. refused is why it could not open one, or nil.

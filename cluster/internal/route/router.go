@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/failpoint"
@@ -30,8 +31,7 @@ const (
 
 // Router finds the leaders of groups.
 type Router struct {
-	node  *Node
-	reach *reach
+	node *Node
 	// ranges has the result of SlotRanges, once the node has the catalog.
 	ranges atomic.Pointer[[]*spexv1.SlotRange]
 
@@ -51,9 +51,7 @@ type learned struct {
 
 // New returns the router of a node.
 func New(node Node) *Router {
-	r := &Router{node: &node, learned: map[uint32]learned{}, parents: map[uint32]uint32{}}
-	r.reach = &reach{node: r.node, router: r, probes: map[uint32]*probe{}}
-	return r
+	return &Router{node: &node, learned: map[uint32]learned{}, parents: map[uint32]uint32{}}
 }
 
 // ShardOf returns the shard that an identifier belongs to.
@@ -82,13 +80,11 @@ const (
 // for another node, while the answer is that another node leads, that no node leads, or that
 // the node cannot be reached. f must be safe to repeat.
 //
-// ToLeader gives up when ctx ends or the route budget has passed, whichever is first, and
-// sooner if this node is cut off from the group. It does not wait for an outstanding answer
+// ToLeader gives up when ctx ends or the route budget has passed, whichever is first. It does not wait for an outstanding answer
 // then, since a node that has vanished never sends one.
 func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func(ctx context.Context, target string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.node.Budget)
-	stop := r.reach.watch(ctx, cancel, group)
-	defer stop()
+	defer cancel()
 	target, pause := "", firstPause
 	certain := true // no attempt can have been applied
 	var last error
@@ -128,11 +124,11 @@ func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func
 			}
 		}
 		if ctx.Err() != nil {
-			return r.exhausted(group, stop(), last, certain)
+			return r.exhausted(group, last, certain)
 		}
 		found := r.awaitLeader(ctx, group, asked, heard, pause/2+r.node.Jitter(pause/2))
 		if ctx.Err() != nil {
-			return r.exhausted(group, stop(), last, certain)
+			return r.exhausted(group, last, certain)
 		}
 		if pause = min(2*pause, maxPause); found != "" {
 			target, pause = found, firstPause
@@ -211,7 +207,7 @@ func (r *Router) attemptElsewhere(ctx context.Context, group uint32, target stri
 	ctx, cancel := context.WithCancel(ctx)
 	leader, heard := "", r.node.Hints.Of(group).Term
 	unwatch := r.node.Watch(usualAnswer, func() {
-		leader = r.reach.successor(ctx, group, target, heard)
+		leader = r.successor(ctx, group, target, heard)
 		cancel()
 	})
 	err := f(ctx, target)
@@ -230,17 +226,10 @@ func endedByContext(err error) bool {
 }
 
 // exhausted returns the error for a request that found no leader in time. The parameter
-// certain is true if no attempt can have been applied, and cut is not nil if this node is cut off.
-func (r *Router) exhausted(group uint32, cut, last error, certain bool) error {
-	what := "the catalog"
-	if group != store.CatalogGroup {
-		what = "the shard of the instance"
-	}
-	e := fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", what)
+// certain is true if no attempt can have been applied.
+func (r *Router) exhausted(group uint32, last error, certain bool) error {
+	e := fsm.Errorf(typesv1.Reason_REASON_NO_LEADER, "no leader of %s answered in time", survey.ListGroups([]uint32{group}))
 	e.Shard = group
-	if cut != nil {
-		e.Message = cut.Error()
-	}
 	if !certain {
 		e.Reason, e.NotApplied = typesv1.Reason_REASON_UNAVAILABLE, false
 		e.Message += "; the request may have been applied" + api.SendAgain
