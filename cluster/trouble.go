@@ -44,6 +44,9 @@ func (n *Node) Trouble() string { return n.leaderless.describe(time.Now()) }
 // leader of the catalog, and on all nodes while the catalog has no leader.
 func (n *Node) CutOff() string { return n.links.CutOff() }
 
+// InMinority says so if this node reaches neither the catalog's leader nor half of the nodes, and returns "" otherwise.
+func (n *Node) InMinority() string { return n.links.InMinority() }
+
 // Unopened returns which of its shards this node cannot open, for example because of a damaged file or a
 // full disk, and "" if there are none. The causes are left out, since health checks need no token.
 func (n *Node) Unopened() string {

@@ -82,6 +82,14 @@ func TestKubernetes(t *testing.T) {
 	}
 	k.upgradeWhileDegraded()
 
+	t.Log("two of three volumes are lost")
+	k.must(k.manual("## Recover from quorum loss"))
+	k.mustExec(k.manual("### Recover the groups"))
+	k.exec("/spex cluster status --wait --within 1m")
+	if out := k.exec("/spex token list"); !strings.Contains(out, "billing") {
+		t.Errorf("the recovered cluster lacks a token:\n%s", out)
+	}
+
 	t.Log("the cluster and its data are lost")
 	k.must("helm uninstall spex --wait && kubectl delete pvc -l app.kubernetes.io/instance=spex")
 	k.must(k.manual("### Restore"))

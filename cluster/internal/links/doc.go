@@ -18,7 +18,7 @@
 // so a process that was paused loses one round. A release without this package states nothing, and is no relay.
 //
 // The catalog's leader is always ready as far as this package is concerned, and without such a leader every node is. So
-// the nodes never leave a load balancer all together.
+// the nodes never leave a load balancer all together. Only a check that asks for it fails on silence; see Watch.InMinority.
 //
 // Nothing here concerns safety. The receiver checks a relayed call like a direct one, and Raft decides each transfer.
 package links

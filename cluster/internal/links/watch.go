@@ -189,6 +189,28 @@ func (w *Watch) CutOff() string {
 	return fmt.Sprintf("%s, which leads the catalog, cannot call it: check --peer-advertise and the firewalls before its peer port", leader)
 }
 
+// InMinority says so if this node hears no leader of the catalog, and reaches fewer than half of the nodes. Otherwise it returns "".
+// Unlike CutOff, it cannot tell whether the others serve or are down.
+func (w *Watch) InMinority() string {
+	v := w.view.Load()
+	reached, nodes := 1, 1+len(v.peers)
+	for _, p := range v.peers {
+		if p.silent < provenRounds {
+			reached++
+		}
+	}
+	if 2*reached >= nodes || w.node.CatalogLeader() != "" {
+		return ""
+	}
+	return fmt.Sprintf("it reaches only %d of %d nodes, itself included: it is cut off, or the others are down", reached, nodes)
+}
+
+// Responds reports whether a peer has responded in the last round.
+func (w *Watch) Responds(id string) bool {
+	p := w.view.Load().peers[id]
+	return p.direct || p.relayed
+}
+
 // OnlyCalls reports whether a peer keeps calling this node, and cannot be called.
 func (w *Watch) OnlyCalls(id string) bool { return w.view.Load().peers[id].oneWay >= failedRounds }
 
