@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/internal/node/workflows"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/connlimit"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server/metrics"
@@ -126,14 +127,16 @@ func (s *Server) serveMonitors() {
 		return
 	}
 	const headers = 5 * time.Second
+	limited := connlimit.New(m.listener, connlimit.Monitors.Limit(), s.log)
+	handler := metrics.NewHandler(metrics.HandlerOptions{
+		Gatherer: m.registry, Ready: s.lifecycle.NotReady, Serving: s.notServing, Profiles: s.cfg.Profiles, Logger: s.log,
+	})
 	m.server = &http.Server{
-		Handler: guardedMonitor(metrics.NewHandler(metrics.HandlerOptions{
-			Gatherer: m.registry, Ready: s.lifecycle.NotReady, Profiles: s.cfg.Profiles, Logger: s.log,
-		}), s.log),
+		Handler:           limited.Handler(guardedMonitor(handler, s.log)),
 		ReadHeaderTimeout: headers,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // only mistakes of peers
 	}
-	s.task(func() { _ = m.server.Serve(m.listener) })
+	s.task(func() { _ = m.server.Serve(limited) })
 }
 
 // close ends the listener. The node and its store must still be open.

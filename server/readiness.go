@@ -20,7 +20,7 @@ type readiness struct {
 // node takes calls in any case, and forwards them to other replicas.
 func (s *Server) followShards(node *cluster.Node) {
 	update := func() {
-		serves := node.Unopened() == "" && node.CutOff() == ""
+		serves := s.unfit(node) == ""
 		s.readiness.mu.Lock()
 		defer s.readiness.mu.Unlock()
 		if !s.readiness.ended {

@@ -14,6 +14,8 @@ type HandlerOptions struct {
 	Gatherer prometheus.Gatherer
 	// Ready returns why the node is not ready, and "" when it is.
 	Ready func() string
+	// Serving adds /servingz. It returns why the node should get no requests, and "" when it should.
+	Serving func() string
 	// Profiles adds /debug/pprof/. A profile shows names of functions, not data, but making one costs the node time.
 	Profiles bool
 	Logger   *slog.Logger
@@ -28,17 +30,25 @@ func NewHandler(o HandlerOptions) http.Handler {
 		MaxRequestsInFlight: 4,
 	}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if why := o.Ready(); why != "" {
-			http.Error(w, "not ready: "+why, http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = w.Write([]byte("ready\n"))
-	})
+	mux.Handle("GET /readyz", check("ready", o.Ready))
+	if o.Serving != nil {
+		mux.Handle("GET /servingz", check("serving", o.Serving))
+	}
 	if o.Profiles {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	return mux
+}
+
+// check returns the handler of a health check, which fails while whyNot returns a reason.
+func check(state string, whyNot func() string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if why := whyNot(); why != "" {
+			http.Error(w, "not "+state+": "+why, http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = w.Write([]byte(state + "\n"))
+	}
 }

@@ -84,6 +84,10 @@ type Config struct {
 	BodyTimeout, WriteTimeout       time.Duration
 	// Budget, if set, bounds the bytes of the bodies and lines under way.
 	Budget *inflight.Budget
+	// Serving returns why the node should get no requests, and "" when it should. If it is nil, there is no /servingz.
+	Serving func() string
+	// Crowded, if set, reports whether there are so many connections that none may stay idle.
+	Crowded func() bool
 }
 
 // API is the HTTP side of one node. Create one with New. It is safe for concurrent use.
@@ -228,13 +232,13 @@ func (a *API) call(method string, h callHandler) runtime.HandlerFunc {
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.handlers.Add(1)
 	defer a.handlers.Done()
-	if a.leaving.Load() {
+	if a.leaving.Load() || a.cfg.Crowded != nil && a.cfg.Crowded() {
 		w.Header().Set("Connection", "close") // the next request finds another node
 	}
 	dw := &deadlineWriter{ResponseWriter: w, timeout: a.cfg.WriteTimeout}
 	defer panics.Recover(func(p *panics.Panic) { a.failAfterPanic(dw, r, p) })
 	switch r.URL.Path {
-	case "/healthz", "/readyz", "/openapi.json", "/openapi3.json":
+	case "/healthz", "/readyz", "/servingz", "/openapi.json", "/openapi3.json":
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			dw.Header().Set("Allow", "GET, HEAD")
 			a.handleRoutingError(r.Context(), a.mux, nil, dw, r, http.StatusMethodNotAllowed)
@@ -332,6 +336,14 @@ func (a *API) serveOwn(w http.ResponseWriter, r *http.Request) {
 		// This answer shows that the process runs. Problems of other nodes are no reason to restart
 		// it.
 		writeText(w, http.StatusOK, "ok\n")
+	case "/servingz":
+		if a.cfg.Serving == nil {
+			http.NotFound(w, r)
+		} else if why := a.cfg.Serving(); why != "" {
+			writeText(w, http.StatusServiceUnavailable, "not serving: "+why+"\n")
+		} else {
+			writeText(w, http.StatusOK, "serving\n")
+		}
 	case "/readyz":
 		ctx, cancel := context.WithTimeout(r.Context(), healthTimeout)
 		defer cancel()

@@ -30,6 +30,7 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/connlimit"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server/metrics"
 )
@@ -289,13 +290,14 @@ func serveMonitors(p *ingest.Pipeline, address string, log *slog.Logger) (stop f
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(p.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	limited := connlimit.New(listener, connlimit.Monitors.Limit(), log)
 	server := &http.Server{
-		Handler:           metrics.NewHandler(metrics.HandlerOptions{Gatherer: registry, Ready: p.Ready, Logger: log}),
+		Handler:           limited.Handler(metrics.NewHandler(metrics.HandlerOptions{Gatherer: registry, Ready: p.Ready, Logger: log})),
 		ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 5 * time.Minute,
 	}
 	log.Info("serving metrics", "address", listener.Addr().String())
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(listener) }) // it ends with Close
+	serving.Go(func() { _ = server.Serve(limited) }) // it ends with Close
 	return func() {
 		_ = server.Close()
 		serving.Wait()

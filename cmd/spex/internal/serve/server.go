@@ -46,22 +46,24 @@ type serverOptions struct {
 	advertise, peerAdvertise, gossipAdvertise string
 
 	stopDelay time.Duration
-	join      []string
-	expect    int
-	shards    int
-	replicas  int
-	settings  server.Settings
-	timing    string
-	space     diskspace.Limits
-	memory    memoryOptions
-	deadAfter time.Duration
-	stabilise time.Duration
-	moves     int
-	copyRate  cli.ByteSize
-	tls       server.TLS
-	auth      authOptions
-	notify    webhook.Config
-	log       inputs.LogOptions
+
+	readyNeedsMajority bool
+	join               []string
+	expect             int
+	shards             int
+	replicas           int
+	settings           server.Settings
+	timing             string
+	space              diskspace.Limits
+	memory             memoryOptions
+	deadAfter          time.Duration
+	stabilise          time.Duration
+	moves              int
+	copyRate           cli.ByteSize
+	tls                server.TLS
+	auth               authOptions
+	notify             webhook.Config
+	log                inputs.LogOptions
 
 	// holdUpgrades leaves it to an operator to finish upgrades.
 	holdUpgrades bool
@@ -117,13 +119,14 @@ more. The exit status is 3 when the storage has failed: find out why before you 
 	f.StringVar(&o.listen, "listen", "127.0.0.1:7300", "`host:port` for clients")
 	f.StringVar(&o.httpListen, "http-listen", "", "`host:port` for clients that speak HTTP with JSON; empty: none")
 	f.StringSliceVar(&o.httpHosts, "http-hosts", nil, "`names` by which a proxy on this machine reaches --http-listen, if that is a loopback address")
-	f.StringVar(&o.metrics, "metrics-listen", "", "`host:port` for Prometheus and health checks: /metrics, /healthz and /readyz; empty: none")
+	f.StringVar(&o.metrics, "metrics-listen", "", "`host:port` for Prometheus and health checks: /metrics, /healthz, /readyz and /servingz; empty: none")
 	f.BoolVar(&o.profiles, "profiles", false, "also serve /debug/pprof/ at --metrics-listen")
 	f.StringVar(&o.peerListen, "peer-listen", "127.0.0.1:7500", "`host:port` for the other nodes")
 	f.StringVar(&o.advertise, "advertise", "", "`host:port` at which clients reach --listen, if it differs")
 	f.StringVar(&o.peerAdvertise, "peer-advertise", "", "`host:port` at which other nodes reach --peer-listen, if it differs")
 	f.StringVar(&o.gossipAdvertise, "gossip-advertise", "", "`host:port` at which other nodes reach --gossip, if it differs")
 	f.StringVar(&o.gossip, "gossip", "127.0.0.1:7400", "`host:port` for gossip, over TCP and UDP")
+	f.BoolVar(&o.readyNeedsMajority, "ready-needs-majority", false, "report that the node is not ready while it is cut off from most nodes, or they are down")
 	cli.DurationVar(f, &o.stopDelay, "stop-delay", 0, "`time` for which a stopping server still accepts connections while it reports that it is not ready")
 	f.BoolVar(&o.awaitRestore, "await-restore", false, "keep a new cluster unavailable to programs until 'spex restore' has finished; give it to every server")
 	f.BoolVar(&o.holdUpgrades, "hold-upgrades", false, "allow the rollback of a rolling upgrade until 'spex cluster upgrade --finish'; give it to every server")
@@ -269,7 +272,8 @@ func runServer(ctx context.Context, a *cli.App, o *serverOptions) error {
 	s, err := server.Start(server.Config{
 		Tracing: spans,
 		Name:    o.name, ClusterName: o.cluster, Zone: o.zone, DataDir: o.dataDir, Pod: o.pod, Listen: o.listen, HTTPListen: o.httpListen, HTTPHosts: lowerAll(o.httpHosts), MetricsListen: o.metrics, Profiles: o.profiles, PeerListen: o.peerListen, Gossip: o.gossip, Join: o.join,
-		Advertise: o.advertise, HoldUpgrades: o.holdUpgrades, AwaitRestore: o.awaitRestore, StopDelay: o.stopDelay, PeerAdvertise: o.peerAdvertise, GossipAdvertise: o.gossipAdvertise, TLS: o.tls, Auth: o.auth.Auth, Notify: o.notify,
+		ReadyNeedsMajority: o.readyNeedsMajority,
+		Advertise:          o.advertise, HoldUpgrades: o.holdUpgrades, AwaitRestore: o.awaitRestore, StopDelay: o.stopDelay, PeerAdvertise: o.peerAdvertise, GossipAdvertise: o.gossipAdvertise, TLS: o.tls, Auth: o.auth.Auth, Notify: o.notify,
 		Expect: o.expect, Shards: o.shardCount(), Replicas: o.replicas, Settings: o.settings, Timing: raftTiming, GossipTimings: gossipTimings, Space: o.space,
 		Memory: o.memory.watch(logger, 1)[0], InstanceCacheBytes: int64(o.memory.cache),
 		DeadAfter: o.deadAfter, Placement: cluster.PlacementTiming{Stabilise: o.stabilise, Concurrent: o.moves}, CopyRate: int64(o.copyRate), SlowRequest: cmp.Or(o.slowRequest, -1),
