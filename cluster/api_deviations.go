@@ -19,8 +19,12 @@ import (
 // decisionPatience is how long a list of deviations waits for the newest decisions. After that it has older ones, and says so.
 const decisionPatience = 2 * time.Second
 
-// deviationService describes this node to the code that makes the list of deviations.
+// deviationService describes this node to the code that makes the list of deviations. It serves one call.
 func (n *Node) deviationService() deviations.Service {
+	rounds := n.router.NewRounds()
+	probe := func(ctx context.Context, req *peerv1.ProbeRequest) deviations.Probes {
+		return probeShards(ctx, rounds, req)
+	}
 	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (got deviations.Answers) {
 		ctx, cancel := answerContext(ctx)
 		defer cancel()
@@ -35,7 +39,7 @@ func (n *Node) deviationService() deviations.Service {
 				}
 			})
 		}
-		for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
+		for _, a := range rounds.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
 			return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
 		}) {
 			if a.Err != nil {
@@ -47,7 +51,7 @@ func (n *Node) deviationService() deviations.Service {
 		refreshing.Wait()
 		return got
 	}
-	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Probe: n.probeShards, Propose: n.catalog.propose}
+	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Probe: probe, Propose: n.catalog.propose}
 }
 
 // ListDeviations returns what is wrong in a namespace, and what was not checked. It lists a shard that does not respond among the failures.
@@ -124,19 +128,21 @@ func (n *Node) ListNamespaces(ctx context.Context, _ *spexv1.ListNamespacesReque
 		}
 		resp.Namespaces = append(resp.Namespaces, info)
 	}
-	resp.WithoutSpecs = n.replicas.namespacesWithoutSpecs()
+	got := probeShards(ctx, n.router.NewRounds(), &peerv1.ProbeRequest{Namespaces: true})
+	resp.WithoutSpecs, resp.Failures = withoutSpecs(got, n.catalog.machine.Namespaces()), got.Failures
 	return resp, nil
 }
 
 // maxWithoutSpecs bounds ListNamespacesResponse.WithoutSpecs, since callers choose these names.
 const maxWithoutSpecs = 100
 
-// namespacesWithoutSpecs returns the namespaces in which the replicas on this node have refused or lost steps, and that the catalog lacks.
-func (set *replicaSet) namespacesWithoutSpecs() (names []string) {
-	known := set.node.catalog.machine.Namespaces()
-	for _, m := range set.openMachines() {
-		names = append(names, m.Shard().RefusingNamespaces(known)...)
+// withoutSpecs returns the namespaces in which shards have refused or lost steps, but for the known ones. The catalog of a shard's
+// leader may not have them all yet.
+func withoutSpecs(got deviations.Probes, known []string) (names []string) {
+	for _, shard := range got.Shards {
+		names = append(names, shard.GetWithoutSpecs()...)
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(known, name) })
 	slices.Sort(names)
 	names = slices.Compact(names)
 	return names[:min(len(names), maxWithoutSpecs)]

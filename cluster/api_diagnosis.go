@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/deviations"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -35,13 +36,13 @@ func (c *catalog) needImpact(ctx context.Context) error {
 }
 
 // probeShards implements deviations.Service.Probe.
-func (n *Node) probeShards(ctx context.Context, req *peerv1.ProbeRequest) (got deviations.Probes) {
+func probeShards(ctx context.Context, rounds *route.Rounds, req *peerv1.ProbeRequest) (got deviations.Probes) {
 	ctx, cancel := answerContext(ctx)
 	defer cancel()
 	request := func() *peerv1.ForwardRequest {
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Probe{Probe: req}}
 	}
-	for _, a := range n.router.OnAll(ctx, false, request) {
+	for _, a := range rounds.OnAll(ctx, false, request) {
 		if a.Err != nil {
 			got.Failures = append(got.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
 		} else {
@@ -54,6 +55,10 @@ func (n *Node) probeShards(ctx context.Context, req *peerv1.ProbeRequest) (got d
 func (r *replica) serveProbe(ctx context.Context, req *peerv1.ProbeRequest) (*peerv1.ProbeResponse, error) {
 	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
 		return nil, err
+	}
+	if req.GetNamespaces() {
+		names := r.machine.RefusingNamespaces(r.node.catalog.machine.Namespaces())
+		return &peerv1.ProbeResponse{WithoutSpecs: names[:min(len(names), maxWithoutSpecs)]}, nil
 	}
 	return deviations.ProbeShard(ctx, r.machine, req, r.node.clock.Now())
 }

@@ -94,3 +94,29 @@ func testALeaderHintComesInTime(t *testing.T) {
 		t.Errorf("the answer came %v after the election of the new leader, want at most 5s", took)
 	}
 }
+
+// Two of five nodes lose the others. They leave the load balancer, even if they lead a shard. Only the one with the option is not ready.
+func TestAMinorityLeavesTheLoadBalancer(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := Start(t, Options{Nodes: 5, Shards: 2, Configure: func(node int, cfg *server.Config) {
+			withHTTP(cfg)
+			cfg.ReadyNeedsMajority = node != 1
+		}})
+		want := func(path string, failing ...int) {
+			t.Helper()
+			for node := range 5 {
+				if got := passes(t, c, node, path); got == slices.Contains(failing, node) {
+					t.Errorf("node %d passes %s: %v", node, path, got)
+				}
+			}
+		}
+		c.Partition([]int{0, 1}, []int{2, 3, 4})
+		time.Sleep(15 * time.Second)
+		want("/servingz", 0, 1)
+		want("/readyz", 0)
+		c.Heal()
+		time.Sleep(adapt)
+		want("/servingz")
+		want("/readyz")
+	})
+}

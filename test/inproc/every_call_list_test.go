@@ -102,15 +102,28 @@ func methodsOf(name protoreflect.FullName) (methods []protoreflect.MethodDescrip
 	return methods
 }
 
+func pathOf(method protoreflect.MethodDescriptor) string {
+	return fmt.Sprintf("/%s/%s", method.Parent().FullName(), method.Name())
+}
+
+// sendOnly begins a call of any kind with its only request.
+func sendOnly(ctx context.Context, conn *grpc.ClientConn, method protoreflect.MethodDescriptor, request proto.Message) (grpc.ClientStream, error) {
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: method.IsStreamingClient(), ServerStreams: method.IsStreamingServer()}, pathOf(method))
+	if err != nil {
+		return nil, err
+	}
+	_ = stream.SendMsg(request) // RecvMsg returns the reason of a failure
+	_ = stream.CloseSend()
+	return stream, nil
+}
+
 func grpcCall(conn *grpc.ClientConn, method protoreflect.MethodDescriptor, kind string, request proto.Message) anyCall {
-	path := fmt.Sprintf("/%s/%s", method.Parent().FullName(), method.Name())
+	path := pathOf(method)
 	first := func(ctx context.Context) error {
-		stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: method.IsStreamingClient(), ServerStreams: method.IsStreamingServer()}, path)
+		stream, err := sendOnly(ctx, conn, method, request)
 		if err != nil {
 			return err
 		}
-		_ = stream.SendMsg(request) // RecvMsg returns the reason of a failure
-		_ = stream.CloseSend()
 		if err := stream.RecvMsg(dynamicpb.NewMessage(method.Output())); !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -159,7 +172,7 @@ func httpCalls(t *testing.T, c *secured) (calls []anyCall) {
 			calls = append(calls, httpCall(web, strings.ToUpper(method), origin+path, !strings.HasPrefix(path, "/v1/")))
 		}
 	}
-	for _, path := range []string{"/", "/healthz", "/readyz", "/openapi.json"} {
+	for _, path := range []string{"/", "/healthz", "/readyz", "/servingz", "/openapi.json"} {
 		calls = append(calls, httpCall(web, http.MethodGet, origin+path, true))
 	}
 	return calls

@@ -37,8 +37,7 @@ func startSecured(t testing.TB, configure func(int, *server.Config)) *secured {
 	c.Cluster = Start(t, Options{Shards: 2, Configure: func(node int, cfg *server.Config) {
 		cfg.TLS = server.TLS{Cert: files.Cert, Key: files.Key, PeerCA: files.CA, GossipKeys: files.GossipKeys}
 		cfg.Auth = server.Auth{Mode: guard.On, AdminTokens: files.AdminTokens}
-		cfg.HTTPListen = "127.0.0.1:0"
-		cfg.Hooks.ListenHTTP = cfg.Hooks.Listen
+		withHTTP(cfg)
 		cfg.RouteBudget = 0 // the default: it decides how long a node without a quorum takes to refuse
 		if configure != nil {
 			configure(node, cfg)

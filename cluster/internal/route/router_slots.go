@@ -130,7 +130,34 @@ type PartAnswer struct {
 
 // OnAll asks all shards concurrently, also those that the catalog here does not know yet. Each slot is in exactly one of the
 // answers, which are sorted by shard. request returns a new message each time. OnAll returns nil without a catalog.
-func (r *Router) OnAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []PartAnswer) {
+func (r *Router) OnAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) []PartAnswer {
+	return r.NewRounds().OnAll(ctx, stale, request)
+}
+
+// Rounds is for a call that asks all shards several times. A shard that has failed is not asked again, since waiting for it in each
+// round would use up the time of the call. It is safe for concurrent use.
+type Rounds struct {
+	router *Router
+	// failed has the error of each such shard.
+	failed sync.Map
+}
+
+// NewRounds returns the Rounds for one call.
+func (r *Router) NewRounds() *Rounds { return &Rounds{router: r} }
+
+func (r *Rounds) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, fsm.Slots, []Part, error) {
+	if earlier, failed := r.failed.Load(p.Shard); failed {
+		return nil, fsm.Slots{}, nil, earlier.(error)
+	}
+	resp, covered, rest, err := r.router.onSlots(ctx, p, stale, req)
+	if err != nil {
+		r.failed.Store(p.Shard, err)
+	}
+	return resp, covered, rest, err
+}
+
+// OnAll is one round; see Router.OnAll.
+func (r *Rounds) OnAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []PartAnswer) {
 	var mu sync.Mutex
 	var work panics.Group
 	var ask func(parts []Part)
@@ -147,7 +174,7 @@ func (r *Router) OnAll(ctx context.Context, stale bool, request func() *peerv1.F
 			})
 		}
 	}
-	ask(r.parts())
+	ask(r.router.parts())
 	work.Wait()
 	slices.SortFunc(answers, func(a, b PartAnswer) int { return cmp.Compare(a.Shard, b.Shard) })
 	return answers

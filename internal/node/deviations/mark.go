@@ -18,7 +18,7 @@ import (
 )
 
 // markable returns the deviations and blind spots of a list that a request names, unless one of them cannot get its state.
-func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spexv1.MarkDeviationsResponse) ([]*spexv1.DeviationInfo, error) {
+func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spexv1.MarkDeviationsResponse, failures []*spexv1.ShardFailure) ([]*spexv1.DeviationInfo, error) {
 	all := slices.Clone(list.GetDeviations())
 	for _, b := range list.GetBlindSpots() {
 		if req.GetRelease() != "" {
@@ -36,7 +36,11 @@ func markable(ctx context.Context, req *spexv1.MarkDeviationsRequest, list *spex
 		all = append(all, triage.AsDeviation(b))
 	}
 	for _, id := range req.GetIds() {
-		if !slices.ContainsFunc(all, func(d *spexv1.DeviationInfo) bool { return d.GetId() == id }) {
+		switch {
+		case slices.ContainsFunc(all, func(d *spexv1.DeviationInfo) bool { return d.GetId() == id }):
+		case len(failures) > 0:
+			return nil, silent(failures, id+" was not found, and nothing is marked")
+		default:
 			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 				"the namespace %q has no deviation %s that you may mark, so nothing is marked: 'spex deviations' lists the ids", req.GetNamespace(), id)
 		}
@@ -55,15 +59,13 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 	ask := &spexv1.ListDeviationsRequest{
 		Namespace: req.GetNamespace(), Ids: req.GetIds(), OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
 	}
+	asked := s.Now().UnixNano()
 	before := s.List(ctx, ask)
-	if len(before.GetFailures()) > 0 { // what they have would seem to have come back
-		return nil, silent(before.GetFailures(), "nothing is marked")
-	}
 	if slices.ContainsFunc(before.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.OldCatalog }) { // a mark might seem to be set already
 		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the newest states of deviations could not be read, so nothing is marked: see 'spex cluster status', and try again")
 	}
 	resp := named(before, req.GetIds())
-	all, err := markable(ctx, req, resp)
+	all, err := markable(ctx, req, resp, before.GetFailures())
 	if err != nil {
 		return nil, err
 	}
@@ -79,15 +81,16 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 			Namespace: req.GetNamespace(), Spec: d.GetSpec(), Id: d.GetId(), State: req.GetState(), Owner: req.GetOwner(), Note: req.GetNote(), Until: api.UnixNanos(req.GetUntil()),
 		}
 		decision.SeenCount, decision.SeenTime = triage.Seen(d)
+		if len(before.GetFailures()) > 0 && decision.SeenTime != 0 { // what the silent shards have must not seem to have come back
+			decision.SeenCount, decision.SeenTime = triage.Uncounted, max(decision.SeenTime, asked)
+		}
 		mark.Decisions = append(mark.Decisions, decision)
 	}
 	if len(mark.Decisions) == 0 {
 		return resp, nil
 	}
 	if req.GetRelease() != "" {
-		if err := s.addRelease(ctx, mark.Decisions, req.GetRelease()); err != nil {
-			return nil, err
-		}
+		s.addRelease(ctx, mark.Decisions, req.GetRelease())
 	}
 	res, err := s.Propose(ctx, &statev1.Command{Kind: &statev1.Command_MarkDeviations{MarkDeviations: mark}})
 	if err != nil {
@@ -114,20 +117,17 @@ func changesNothing(req *spexv1.MarkDeviationsRequest, d *spexv1.DeviationInfo) 
 // maxReleaseSeen bounds the services for which a decision keeps when its release was first seen.
 const maxReleaseSeen = 4
 
-// addRelease names the release with the fix in decisions of one namespace, with what the shards know of it.
-func (s Service) addRelease(ctx context.Context, decisions []*statev1.Decision, release string) error {
+// addRelease names the release with the fix in decisions of one namespace, with what the shards know of it. A silent shard adds its
+// part to each later list.
+func (s Service) addRelease(ctx context.Context, decisions []*statev1.Decision, release string) {
 	seen := map[string][]*statev1.ReleaseRecord{}
 	for _, d := range decisions {
 		if _, asked := seen[d.Spec]; !asked {
 			got := s.Probe(ctx, &peerv1.ProbeRequest{Namespace: d.Namespace, Spec: d.Spec, Impacts: []string{""}})
-			if len(got.Failures) > 0 {
-				return silent(got.Failures, "nothing is marked")
-			}
 			all := got.book().Get(impact.Key{Namespace: d.Namespace, Spec: d.Spec})
 			named := triage.Named(all.GetReleases(), release)
 			seen[d.Spec] = named[:min(len(named), maxReleaseSeen)]
 		}
 		d.Release, d.ReleaseSeen = release, seen[d.Spec]
 	}
-	return nil
 }

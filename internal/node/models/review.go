@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -26,7 +27,10 @@ func (n *Service) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviat
 	if err != nil {
 		return nil, err
 	}
-	if v.Model, err = n.adopted(ctx, v.Key, 0); err != nil {
+	// While a shard is dead, the caller must still hear that the acceptance is stored.
+	wait, cancel := callctx.WithShare(ctx, 9, 10)
+	defer cancel()
+	if v.Model, err = n.adopted(wait, v.Key, 0); err != nil {
 		return nil, err
 	}
 	resp.Model = n.checkedInfo(ctx, v)

@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -59,6 +60,9 @@ func Seen(d *spexv1.DeviationInfo) (count uint64, last int64) {
 	return d.GetCount() + d.GetConsequences().GetCount(), nanos(d.GetLastStoredTime())
 }
 
+// Uncounted is the count of a decision that was made while a shard was silent. Only times can tell what has happened since.
+const Uncounted uint64 = math.MaxUint64
+
 // Judge gives a deviation its state, by the newest of three kinds of decisions: a mark, a rejection, and a version that allows it.
 // versions are those in which it has happened.
 func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
@@ -78,8 +82,12 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 		// deviation has kept are withdrawn, its last time is only an estimate.
 		lastIsGone := d.Kind == Step && d.Count > 0 && d.LastHappenedTime != nil && d.LastInstance == ""
 		exact := (d.Withdrawn == 0 || len(d.Occurrences) > 0) && !lastIsGone
+		since := count > m.SeenCount || exact && last > m.SeenTime
+		if m.SeenCount == Uncounted {
+			since = last == 0 || last > m.SeenTime
+		}
 		decide(&spexv1.Triage{State: m.State, Owner: m.Owner, Note: m.Note, Principal: m.Principal, Time: Timestamp(m.Time), Until: Timestamp(m.Until), Release: m.Release},
-			count > m.SeenCount || exact && last > m.SeenTime)
+			since)
 	}
 	if r := d.Rejection; r != nil {
 		decide(&spexv1.Triage{State: Fixed, Owner: r.Owner, Note: r.Reason, Principal: r.Principal, Time: r.Time}, last > nanos(r.Time))

@@ -61,9 +61,10 @@ type ListNamespacesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of their names.
 	Namespaces []*NamespaceInfo `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
-	// Up to 100 namespaces that have no specification, and in which steps were refused or lost; often a misspelt name. The node
-	// looks only at its own replicas.
-	WithoutSpecs  []string `protobuf:"bytes,2,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
+	// Up to 100 namespaces that have no specification, and in which steps were refused or lost; often a misspelt name.
+	WithoutSpecs []string `protobuf:"bytes,2,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
+	// The shards that did not respond. without_specs may lack their namespaces.
+	Failures      []*ShardFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +109,13 @@ func (x *ListNamespacesResponse) GetNamespaces() []*NamespaceInfo {
 func (x *ListNamespacesResponse) GetWithoutSpecs() []string {
 	if x != nil {
 		return x.WithoutSpecs
+	}
+	return nil
+}
+
+func (x *ListNamespacesResponse) GetFailures() []*ShardFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -170,13 +178,14 @@ var File_spex_v1_namespaces_proto protoreflect.FileDescriptor
 
 const file_spex_v1_namespaces_proto_rawDesc = "" +
 	"\n" +
-	"\x18spex/v1/namespaces.proto\x12\aspex.v1\"\x17\n" +
-	"\x15ListNamespacesRequest\"u\n" +
+	"\x18spex/v1/namespaces.proto\x12\aspex.v1\x1a\x12spex/v1/spex.proto\"\x17\n" +
+	"\x15ListNamespacesRequest\"\xa8\x01\n" +
 	"\x16ListNamespacesResponse\x126\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x16.spex.v1.NamespaceInfoR\n" +
 	"namespaces\x12#\n" +
-	"\rwithout_specs\x18\x02 \x03(\tR\fwithoutSpecs\"9\n" +
+	"\rwithout_specs\x18\x02 \x03(\tR\fwithoutSpecs\x121\n" +
+	"\bfailures\x18\x03 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"9\n" +
 	"\rNamespaceInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05specs\x18\x02 \x03(\tR\x05specs2e\n" +
@@ -200,16 +209,18 @@ var file_spex_v1_namespaces_proto_goTypes = []any{
 	(*ListNamespacesRequest)(nil),  // 0: spex.v1.ListNamespacesRequest
 	(*ListNamespacesResponse)(nil), // 1: spex.v1.ListNamespacesResponse
 	(*NamespaceInfo)(nil),          // 2: spex.v1.NamespaceInfo
+	(*ShardFailure)(nil),           // 3: spex.v1.ShardFailure
 }
 var file_spex_v1_namespaces_proto_depIdxs = []int32{
 	2, // 0: spex.v1.ListNamespacesResponse.namespaces:type_name -> spex.v1.NamespaceInfo
-	0, // 1: spex.v1.NamespaceService.ListNamespaces:input_type -> spex.v1.ListNamespacesRequest
-	1, // 2: spex.v1.NamespaceService.ListNamespaces:output_type -> spex.v1.ListNamespacesResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: spex.v1.ListNamespacesResponse.failures:type_name -> spex.v1.ShardFailure
+	0, // 2: spex.v1.NamespaceService.ListNamespaces:input_type -> spex.v1.ListNamespacesRequest
+	1, // 3: spex.v1.NamespaceService.ListNamespaces:output_type -> spex.v1.ListNamespacesResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_namespaces_proto_init() }
@@ -217,6 +228,7 @@ func file_spex_v1_namespaces_proto_init() {
 	if File_spex_v1_namespaces_proto != nil {
 		return
 	}
+	file_spex_v1_spex_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -38,6 +38,9 @@ the first specification that is applied in it.`,
 				for _, name := range resp.GetWithoutSpecs() {
 					a.Warnf("steps were sent to the namespace %q, which has no specification: see 'spex deviations --namespace %s'", name, view.ShellWord(name))
 				}
+				for _, f := range resp.GetFailures() {
+					a.Warnf("shard %d did not respond, so steps to a namespace without a specification may go unnoticed: see 'spex cluster status'", f.GetShard())
+				}
 				return a.Emit(out, func(w io.Writer, p cli.Painter) {
 					if len(out) == 0 {
 						cli.Println(w, "No namespace has a specification that you may read: see 'spex spec apply'.")

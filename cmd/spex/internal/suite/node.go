@@ -92,6 +92,9 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 	if err != nil {
 		return nil, err
 	}
+	if failures := namespaces.GetFailures(); len(failures) > 0 {
+		return nil, fmt.Errorf("list the namespaces: %s", failures[0].GetError().GetMessage())
+	}
 	names := cli.MapSlice(namespaces.GetNamespaces(), (*spexv1.NamespaceInfo).GetName)
 	var all []standing
 	for _, name := range append(names, namespaces.GetWithoutSpecs()...) {

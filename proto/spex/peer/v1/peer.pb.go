@@ -573,7 +573,9 @@ type ProbeRequest struct {
 	// Look at about so many of all instances, and return the profiles of the comparable ones.
 	SampleAll uint32 `protobuf:"varint,10,opt,name=sample_all,json=sampleAll,proto3" json:"sample_all,omitempty"`
 	// The action of the offending steps.
-	Action        string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
+	Action string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
+	// Return only without_specs. An earlier release returns nothing.
+	Namespaces    bool `protobuf:"varint,12,opt,name=namespaces,proto3" json:"namespaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -685,6 +687,13 @@ func (x *ProbeRequest) GetAction() string {
 	return ""
 }
 
+func (x *ProbeRequest) GetNamespaces() bool {
+	if x != nil {
+		return x.Namespaces
+	}
+	return false
+}
+
 type ProbeResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Impacts   []*v11.ImpactRecord    `protobuf:"bytes,1,rep,name=impacts,proto3" json:"impacts,omitempty"`
@@ -697,7 +706,9 @@ type ProbeResponse struct {
 	CountedSince int64      `protobuf:"varint,6,opt,name=counted_since,json=countedSince,proto3" json:"counted_since,omitempty"`
 	Profiles     []*Profile `protobuf:"bytes,7,rep,name=profiles,proto3" json:"profiles,omitempty"`
 	// A larger sample would have more instances.
-	More          bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
+	// As in spex.v1.ListNamespacesResponse.
+	WithoutSpecs  []string `protobuf:"bytes,9,rep,name=without_specs,json=withoutSpecs,proto3" json:"without_specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -786,6 +797,13 @@ func (x *ProbeResponse) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *ProbeResponse) GetWithoutSpecs() []string {
+	if x != nil {
+		return x.WithoutSpecs
+	}
+	return nil
 }
 
 // Profile is what a comparison knows of an instance, and of its offending step or a comparable one.
@@ -3592,7 +3610,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05count\x18\xd9\x04 \x01(\v2\x1e.spex.v1.CountInstancesRequestH\x00R\x05count\x12C\n" +
 	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecords\x123\n" +
 	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probeB\t\n" +
-	"\arequest\"\xd4\x02\n" +
+	"\arequest\"\xf4\x02\n" +
 	"\fProbeRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x18\n" +
@@ -3607,7 +3625,10 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"sample_all\x18\n" +
 	" \x01(\rR\tsampleAll\x12\x16\n" +
-	"\x06action\x18\v \x01(\tR\x06action\"\xc3\x02\n" +
+	"\x06action\x18\v \x01(\tR\x06action\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\f \x01(\bR\n" +
+	"namespaces\"\xe8\x02\n" +
 	"\rProbeResponse\x125\n" +
 	"\aimpacts\x18\x01 \x03(\v2\x1b.spex.state.v1.ImpactRecordR\aimpacts\x127\n" +
 	"\tinstances\x18\x02 \x03(\v2\x19.spex.v1.AffectedInstanceR\tinstances\x12!\n" +
@@ -3617,7 +3638,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\x04R\x05count\x12#\n" +
 	"\rcounted_since\x18\x06 \x01(\x03R\fcountedSince\x121\n" +
 	"\bprofiles\x18\a \x03(\v2\x15.spex.peer.v1.ProfileR\bprofiles\x12\x12\n" +
-	"\x04more\x18\b \x01(\bR\x04more\"\xa3\x04\n" +
+	"\x04more\x18\b \x01(\bR\x04more\x12#\n" +
+	"\rwithout_specs\x18\t \x03(\tR\fwithoutSpecs\"\xa3\x04\n" +
 	"\aProfile\x12\x1a\n" +
 	"\baffected\x18\x01 \x01(\bR\baffected\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +

@@ -6714,7 +6714,7 @@ type Restore struct {
 	// Counts the changes of phase. The catalog assigns it.
 	Revision uint64       `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	Phase    RestorePhase `protobuf:"varint,2,opt,name=phase,proto3,enum=spex.state.v1.RestorePhase" json:"phase,omitempty"`
-	// The SHA-256 of the manifest of the backup.
+	// The SHA-256 of the manifest of the backup. For a partial one, a hash of what stands in for its missing shards follows.
 	Backup []byte `protobuf:"bytes,3,opt,name=backup,proto3" json:"backup,omitempty"`
 	// The latest time in the logs of the backup, unix nanoseconds. The logs here continue from it.
 	TimeUnixNano int64 `protobuf:"varint,4,opt,name=time_unix_nano,json=timeUnixNano,proto3" json:"time_unix_nano,omitempty"`
