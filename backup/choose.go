@@ -102,7 +102,7 @@ func candidates(ctx context.Context, s Store, all []series) []series {
 	}
 	left := slices.Clone(used)
 	for _, heir := range used[1:] {
-		rec, _ := heir.newest().find(ctx, s, 1, func(r *statev1.Record) bool { return r.GetShardHeader() != nil })
+		rec, _ := heir.newest().find(ctx, s, heir.newest().Files[0].Shard, func(r *statev1.Record) bool { return r.GetShardHeader() != nil })
 		left = slices.DeleteFunc(left, func(r series) bool {
 			return r.newest().folder < heir.newest().folder && r.endedIn(rec.GetShardHeader())
 		})
@@ -124,7 +124,7 @@ func (r series) blank(ctx context.Context, s Store) bool {
 // endedIn reports whether the shard with this header was restored from the cluster, which has taken no backup since. A
 // cluster that goes on was only copied.
 func (r series) endedIn(h *statev1.ShardHeader) bool {
-	source := slices.IndexFunc(r, func(b stored) bool { return bytes.Equal(b.sum[:], h.GetRestore().GetBackup()) })
+	source := slices.IndexFunc(r, func(b stored) bool { return bytes.HasPrefix(h.GetRestore().GetBackup(), b.sum[:]) })
 	return source >= 0 && h.GetRestore().GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE &&
 		(source == len(r)-1 || r.newest().BeganAt.Before(time.Unix(0, h.GetRestoredAt())))
 }

@@ -140,7 +140,7 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 }
 
 // readContent reads all files of a backup once, and checks that they have each slot exactly once. reset may be nil.
-func readContent(ctx context.Context, s Store, name string, m *Manifest, reset *timeReset, progress Progress) (*content, error) {
+func readContent(ctx context.Context, s Store, name string, m *Manifest, standIns []*standIn, reset *timeReset, progress Progress) (*content, error) {
 	c := newContent()
 	c.bytes, c.reset = m.Bytes(), reset
 	c.unsettled.since = m.BeganAt.Add(-settle.Longest).UnixNano()
@@ -168,6 +168,11 @@ func readContent(ctx context.Context, s Store, name string, m *Manifest, reset *
 	}
 	if err := slots.checkBackup(s, name); err != nil {
 		return nil, err
+	}
+	for _, in := range standIns { // last, so that newer data decides what all shards get
+		if err := in.addTo(ctx, c, progress); err != nil {
+			return nil, err
+		}
 	}
 	for _, v := range c.versions {
 		v.lost = v.spec == nil || v.model == nil

@@ -24,13 +24,15 @@ const attempts = 5
 // errAgain ends the writing of a file whose state must be read from the start again.
 var errAgain = errors.New("the connection to the node broke several times")
 
-// CreateOptions say how a backup is taken. Each field may be nil.
+// CreateOptions say how a backup is taken. Each function may be nil.
 type CreateOptions struct {
 	// Now is the clock.
 	Now      func() time.Time
 	Progress Progress
 	// Counted is told how many instances are in the backup so far, and how many the cluster had when it began.
 	Counted func(done, expected uint64)
+	// Partial leaves out the shards that do not respond, instead of failing. Manifest.Missing names them.
+	Partial bool
 }
 
 // Create is CreateWith for a clock and a Progress.
@@ -69,7 +71,9 @@ func CreateWith(ctx context.Context, c Cluster, s Store, opts CreateOptions) (_ 
 	if err := b.copyAll(ctx); err != nil {
 		return nil, err
 	}
-	if m.FeatureLevel < fsm.LevelSplit {
+	if len(m.Missing) > 0 {
+		m.Format = formatPartial
+	} else if m.FeatureLevel < fsm.LevelSplit {
 		m.Format = formatNumbered
 		for i := range m.Files {
 			m.Files[i].Slots = nil
@@ -152,6 +156,12 @@ func (b *creator) copyAll(ctx context.Context) error {
 			return fmt.Errorf("no shard is known to begin at slot %d: %s", next, tryAgain)
 		}
 		slots, err := b.copy(ctx, shard)
+		if isSilence(err) && ctx.Err() == nil {
+			if !b.Partial {
+				return fmt.Errorf("back up %s: %w. --partial saves the other shards", groupName(shard), err)
+			}
+			slots, err = b.leaveOut(ctx, shard, next)
+		}
 		if err != nil {
 			return fmt.Errorf("back up %s: %w", groupName(shard), err)
 		}
@@ -159,6 +169,9 @@ func (b *creator) copyAll(ctx context.Context) error {
 			return fmt.Errorf("shard %d has %s, but should begin at slot %d: %s", shard, describe(slots), next, tryAgain)
 		}
 		next = slots.End
+	}
+	if len(b.manifest.Files) == 0 {
+		return errors.New("no shard responds: see `spex cluster status`")
 	}
 	// The catalog comes last: shards forget what it has acknowledged.
 	if _, err := b.copy(ctx, 0); err != nil {
@@ -168,6 +181,24 @@ func (b *creator) copyAll(ctx context.Context) error {
 		return errors.New("a restore has changed the cluster meanwhile: take another backup")
 	}
 	return nil
+}
+
+// leaveOut notes that the backup lacks the shard which begins at a slot, and returns its slots. The catalog has to say in its place
+// where it ends, and which shards were split off it.
+func (b *creator) leaveOut(ctx context.Context, shard, first uint32) (fsm.Slots, error) {
+	h, err := catalogHeader(ctx, b.cluster)
+	if err != nil {
+		return fsm.Slots{}, err
+	}
+	lacks := Missing{Shard: shard, Slots: Slots{First: first}}
+	for _, r := range h.GetSlots() {
+		b.starts[r.GetFirst()] = r.GetShard()
+		if r.GetFirst() <= first && first <= r.GetLast() {
+			lacks.Slots.Last = r.GetLast()
+		}
+	}
+	b.manifest.Missing = append(b.manifest.Missing, lacks)
+	return lacks.Slots.span(), nil
 }
 
 // copy adds the state of a shard, or of the catalog, to the backup, and returns its slots.

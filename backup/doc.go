@@ -1,6 +1,7 @@
 // Package backup takes backups of a running cluster, checks them, and restores them into another cluster. A backup is a
 // folder with a snapshot of each shard, one of the catalog, which is taken last, and a manifest, which is written last.
 // The snapshots have each slot exactly once, also if shards were split meanwhile. Memory does not grow with the instances.
+// A partial backup names the slots that it lacks, and a restore takes them from an older backup (backup.standIn).
 //
 // # How a restore works
 //

@@ -20,10 +20,12 @@ import (
 const (
 	// ManifestName is the file that makes a folder a whole backup.
 	ManifestName = "manifest.json"
-	// format is the newest version of the layout of a backup: its manifest names slots. A cluster that cannot split yet gets
+	// format is the version of the layout of a whole backup: its manifest names slots. A cluster that cannot split yet gets
 	// formatNumbered, which has the shards 1 to N, so that the release before can restore it.
 	format         = 2
 	formatNumbered = 1
+	// formatPartial is for a backup that lacks shards, so that earlier releases refuse it.
+	formatPartial = 3
 	// maxManifestBytes bounds what is read of a damaged manifest.
 	maxManifestBytes = 64 << 20
 	// stamp is the form of the names of backups. Machines that begin at the same second do not share a folder.
@@ -48,6 +50,8 @@ type Manifest struct {
 	Digest Digest `json:"digest"`
 	// Files has the shards in the order of their slots, and the catalog at last.
 	Files []File `json:"files"`
+	// Missing has the shards that a partial backup lacks.
+	Missing []Missing `json:"missing,omitempty"`
 	// Checksum is the SHA-256 of the manifest without it.
 	Checksum string `json:"checksum"`
 }
@@ -61,6 +65,12 @@ type File struct {
 	SHA256 string `json:"sha256"`
 	// Slots is nil for the catalog, and in format 1.
 	Slots *Slots `json:"slots,omitempty"`
+}
+
+// Missing is a shard that did not respond when a partial backup was taken.
+type Missing struct {
+	Shard uint32 `json:"shard"`
+	Slots Slots  `json:"slots"`
 }
 
 // Bytes returns the size of all snapshots.
@@ -90,8 +100,8 @@ func decodeManifest(data []byte) (*Manifest, error) {
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, fmt.Errorf("it is no manifest: %w", err)
 	}
-	if m.Format > format {
-		return nil, fmt.Errorf("it has the format %d, and this release knows formats up to %d: use the release that took the backup, or a later one", m.Format, format)
+	if m.Format > formatPartial {
+		return nil, fmt.Errorf("it has the format %d, and this release knows formats up to %d: use the release that took the backup, or a later one", m.Format, formatPartial)
 	}
 	again, err := m.encode()
 	if err != nil {

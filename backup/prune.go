@@ -26,7 +26,7 @@ func Prune(ctx context.Context, s Store, keep int) (removed []string, err error)
 
 // PruneCluster removes the oldest whole backups of one cluster until keep are left, and what is left of backups that were
 // not completed. It returns the names of those that it removed, also with an error. It leaves all else alone: backups of
-// other clusters, and those whose manifest does not say whose they are.
+// other clusters, and those whose manifest does not say whose they are. A partial backup never takes the place of a whole one.
 func PruneCluster(ctx context.Context, s Store, clusterID string, keep int) (removed []string, err error) {
 	files, err := s.List(ctx, "")
 	if err != nil {
@@ -36,17 +36,17 @@ func PruneCluster(ctx context.Context, s Store, clusterID string, keep int) (rem
 	if err != nil {
 		return nil, err
 	}
-	var own []string
+	var own series
 	for _, b := range backups {
 		if b.err == nil && b.ClusterID == clusterID {
-			own = append(own, b.folder)
+			own = append(own, b)
 		}
 	}
 	if len(own) == 0 {
 		return nil, nil
 	}
-	newest, _ := timeOf(own[len(own)-1] + "/")
-	old := append(leftovers(files, newest.Add(-abandoned)), own[:max(0, len(own)-keep)]...)
+	newest, _ := timeOf(own.newest().folder + "/")
+	old := append(leftovers(files, newest.Add(-abandoned)), own.surplus(keep)...)
 	slices.Sort(old)
 	for _, name := range old {
 		if err := removeAll(ctx, s, name); err != nil {
@@ -55,6 +55,23 @@ func PruneCluster(ctx context.Context, s Store, clusterID string, keep int) (rem
 		removed = append(removed, name)
 	}
 	return removed, nil
+}
+
+// surplus lists the backups of which at least keep later ones have all the slots.
+func (r series) surplus(keep int) (names []string) {
+	for i, b := range r {
+		better := 0
+		for _, later := range r[i+1:] {
+			lacksMore := slices.ContainsFunc(later.Missing, func(m Missing) bool { return !slices.Contains(b.Missing, m) })
+			if !lacksMore {
+				better++
+			}
+		}
+		if better >= keep {
+			names = append(names, b.folder)
+		}
+	}
+	return names
 }
 
 // unfinishedFile matches the files that a backup has before it is complete.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/spexio/spex/client"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -17,13 +18,20 @@ func (w writer) Write(p []byte) (int, error) { return w(p) }
 // quiet is how long a cluster may send nothing, over failures of nodes.
 const quiet = 2 * time.Minute
 
+var errQuiet = errors.New("the cluster has sent nothing")
+
+// isSilence reports whether an error of read says that a shard does not respond.
+func isSilence(err error) bool {
+	return errors.Is(err, errQuiet) || errors.Is(err, client.ErrNoLeader) || errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrGroupHalted)
+}
+
 // read reads the state of a shard from a cluster, writes it to w, and has use read it. It returns errAgain if it must be called
 // again.
 func read(ctx context.Context, c Cluster, shard uint32, w io.Writer, use func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(quiet, func() {
-		cancel(fmt.Errorf("the cluster has sent nothing of %s for %s: see `spex cluster status`", groupName(shard), quiet))
+		cancel(fmt.Errorf("%w of %s for %s: see `spex cluster status`", errQuiet, groupName(shard), quiet))
 	})
 	defer watch.Stop()
 	r, pipe := io.Pipe()

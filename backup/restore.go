@@ -33,6 +33,10 @@ type RestoreOptions struct {
 	// ResetTime is for a backup whose logs are ahead of the clocks, since the clocks were wrong for a while. Whatever was stored at
 	// a time in the future counts as stored now. It needs feature level 10.
 	ResetTime bool
+	// MissingFrom has older backups of the same cluster, or is the folder of one. Each shard that a partial backup lacks comes from
+	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
+	MissingFrom  Store
+	MissingEmpty bool
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
 	// Stage is told what the restore does next, and about how many bytes Progress will be told of for it. It may be nil.
@@ -75,12 +79,16 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 			return nil, err
 		}
 	}
+	standIns, err := findStandIns(ctx, m, opts)
+	if err != nil {
+		return nil, fmt.Errorf("%s is a partial backup, and nothing was restored: %w", s.String(name), err)
+	}
 	opts.stage("checking the backup", m.Bytes())
-	found, err := readContent(ctx, s, name, m, reset, opts.Progress)
+	found, err := readContent(ctx, s, name, m, standIns, reset, opts.Progress)
 	if err != nil {
 		return nil, err
 	}
-	found.restore.Backup = sum[:]
+	found.restore.Backup = append(sum[:], hashOf(standIns)...)
 	if reset == nil {
 		warnIfAhead(found.restore, status, opts)
 	} else if err := reset.restore(found.restore, opts); err != nil {
@@ -95,11 +103,22 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if target.GetFeatureLevel() < feature.Ledger { // it was made of the reports of an old backup
 		found.ledger = ledger.New()
 	}
+	instances := m.Instances
+	if len(standIns) > 0 {
+		if target.GetFeatureLevel() < feature.Accounts { // it could not list the loss
+			return nil, feature.Refusal("the restore of a partial backup needs", feature.Accounts, target.GetFeatureLevel(), feature.UpgradeAll)
+		}
+		found.noteLoss(standIns)
+	}
+	for _, in := range standIns {
+		instances += in.instances
+		opts.warn(in.warning())
+	}
 	skipsOrder := m.FeatureLevel < feature.Order && target.GetFeatureLevel() >= feature.OldClocks
 	for key, v := range found.versions {
 		v.predatesOrder = skipsOrder || found.predateOrder[key]
 	}
-	r := &restorer{cluster: c, content: found, progress: opts.Progress}
+	r := &restorer{cluster: c, content: found, standIns: standIns, progress: opts.Progress}
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -111,8 +130,11 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	opts.stage("comparing with the backup", found.bytes)
-	if err := r.end(ctx, m.Instances); err != nil {
+	if err := r.end(ctx, instances); err != nil {
 		return nil, err
+	}
+	if len(standIns) > 0 { // this cluster has no whole backup yet
+		return m, nil
 	}
 	// The backup is now the last one of this cluster. Recorded earlier, it would outlive a restore that is cancelled.
 	if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
@@ -164,6 +186,7 @@ func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
 type restorer struct {
 	cluster  Cluster
 	content  *content
+	standIns []*standIn
 	revision uint64
 	progress Progress
 	shardOf  [ring.Slots]uint32
@@ -299,47 +322,57 @@ func (r *restorer) distribute(ctx context.Context, fail context.CancelCauseFunc,
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	for _, in := range r.standIns {
+		if err := in.scan(ctx, r.progress, r.distributor(ctx)); err != nil {
+			return err
+		}
+	}
 	return r.distributeRest(ctx)
 }
 
 // distributeFile hands out the identifiers of one shard of the backup.
 func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f File) error {
-	tables := map[fsm.SpecKey][32]byte{}
 	return openFile(ctx, s, name, f, r.progress, func(in io.Reader) error {
-		return (&cover{founding: r.content.founding}).scanFile(in, f, visitor{one: func(i *identifier) error {
-			key := fsm.SpecKeyOf(i.head.GetSpec())
-			r.content.reset.identifier(i, r.content.versions[key])
-			r.content.versions[key].fit(i, tables[key])
-			i.shorten(fsm.MaxUploadBytes - partBytes)
-			var one tally
-			if err := one.add(i); err != nil {
+		return (&cover{founding: r.content.founding}).scanFile(in, f, r.distributor(ctx))
+	})
+}
+
+// distributor returns the visitor that hands out the identifiers of one file.
+func (r *restorer) distributor(ctx context.Context) visitor {
+	tables := map[fsm.SpecKey][32]byte{}
+	return visitor{one: func(i *identifier) error {
+		key := fsm.SpecKeyOf(i.head.GetSpec())
+		r.content.reset.identifier(i, r.content.versions[key])
+		r.content.versions[key].fit(i, tables[key])
+		i.shorten(fsm.MaxUploadBytes - partBytes)
+		var one tally
+		if err := one.add(i); err != nil {
+			return err
+		}
+		r.mu.Lock()
+		r.sent.digest.Add(one.digest)
+		r.sent.instances += one.instances
+		r.mu.Unlock()
+		to := r.of(i.head.GetKey())
+		for _, e := range i.head.GetEarlier() { // they explain the steps before a migration
+			if err := to.need(ctx, fsm.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: e.GetVersion()}); err != nil {
 				return err
 			}
-			r.mu.Lock()
-			r.sent.digest.Add(one.digest)
-			r.sent.instances += one.instances
-			r.mu.Unlock()
-			to := r.of(i.head.GetKey())
-			for _, e := range i.head.GetEarlier() { // they explain the steps before a migration
-				if err := to.need(ctx, fsm.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: e.GetVersion()}); err != nil {
-					return err
-				}
-			}
-			return errors.Join(to.need(ctx, key), to.add(ctx, i.records))
-		}, other: func(rec *statev1.Record) error {
-			switch kind := rec.GetKind().(type) {
-			case *statev1.Record_Spec:
-				tables[fsm.SpecKeyOf(kind.Spec.GetSpec())] = tableHash(kind.Spec.GetFrontierTable())
-			case *statev1.Record_Awaiting:
-				to := r.of(kind.Awaiting.GetStep().GetKey())
-				return errors.Join(to.need(ctx, fsm.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
-			case *statev1.Record_Held:
-				r.content.reset.record(rec)
-				return r.of(kind.Held.GetKey()).add(ctx, []*statev1.Record{rec})
-			}
-			return nil
-		}})
-	})
+		}
+		return errors.Join(to.need(ctx, key), to.add(ctx, i.records))
+	}, other: func(rec *statev1.Record) error {
+		switch kind := rec.GetKind().(type) {
+		case *statev1.Record_Spec:
+			tables[fsm.SpecKeyOf(kind.Spec.GetSpec())] = tableHash(kind.Spec.GetFrontierTable())
+		case *statev1.Record_Awaiting:
+			to := r.of(kind.Awaiting.GetStep().GetKey())
+			return errors.Join(to.need(ctx, fsm.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
+		case *statev1.Record_Held:
+			r.content.reset.record(rec)
+			return r.of(kind.Held.GetKey()).add(ctx, []*statev1.Record{rec})
+		}
+		return nil
+	}}
 }
 
 // distributeRest hands out what any one shard may have, and what all must have.

@@ -22,6 +22,8 @@ type Slots struct {
 
 func slotsOf(r fsm.Slots) Slots { return Slots{r.First, r.End - 1} }
 
+func (s Slots) span() fsm.Slots { return fsm.Slots{First: s.First, End: s.Last + 1} }
+
 func describe(r fsm.Slots) string {
 	if r.Len() == 0 {
 		return "no slots"
@@ -134,9 +136,12 @@ func headerOf(r io.Reader) (h *statev1.CatalogHeader, err error) {
 	return h, err
 }
 
-// newCover returns a cover for the files of a backup.
+// newCover returns a cover for the files of a backup. The slots that it says it lacks count as covered.
 func (m *Manifest) newCover(ctx context.Context, s Store, name string) (*cover, error) {
 	c, f := &cover{}, m.Files[len(m.Files)-1]
+	for _, lacks := range m.Missing {
+		c.add(lacks.Shard, lacks.Slots.span())
+	}
 	err := openFile(ctx, s, name, f, func(int) {}, func(r io.Reader) error {
 		h, err := headerOf(r)
 		c.founding = shardparts.FoundingOf(h)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,24 +18,31 @@ import (
 
 // ResultJSON is a backup in JSON.
 type ResultJSON struct {
-	Path         string    `json:"path"`              // the folder of the backup
-	ClusterName  string    `json:"cluster_name"`      // the cluster that it comes from
-	ClusterID    string    `json:"cluster_id"`        // the id of that cluster
-	BeganAt      time.Time `json:"began_at"`          // it has everything that was acknowledged before this time
-	EndedAt      time.Time `json:"ended_at"`          // when it was complete
-	FeatureLevel uint32    `json:"feature_level"`     // the feature level of that cluster
-	Shards       int       `json:"shards"`            // the number of its shards
-	Instances    uint64    `json:"instances"`         // the number of instances
-	Bytes        int64     `json:"bytes"`             // the size
-	Digest       string    `json:"digest"`            // a hash of all instances, histories and requests, whatever the shards
-	Removed      []string  `json:"removed,omitempty"` // the older backups that `create --keep` removed
+	Path          string    `json:"path"`                     // the folder of the backup
+	ClusterName   string    `json:"cluster_name"`             // the cluster that it comes from
+	ClusterID     string    `json:"cluster_id"`               // the id of that cluster
+	BeganAt       time.Time `json:"began_at"`                 // it has everything that was acknowledged before this time
+	EndedAt       time.Time `json:"ended_at"`                 // when it was complete
+	FeatureLevel  uint32    `json:"feature_level"`            // the feature level of that cluster
+	Shards        int       `json:"shards"`                   // the number of its shards
+	Instances     uint64    `json:"instances"`                // the number of instances
+	Bytes         int64     `json:"bytes"`                    // the size
+	Digest        string    `json:"digest"`                   // a hash of all instances, histories and requests, whatever the shards
+	MissingShards []uint32  `json:"missing_shards,omitempty"` // the shards that a partial backup lacks
+	Removed       []string  `json:"removed,omitempty"`        // the older backups that `create --keep` removed
 }
 
 func toJSON(s backup.Store, name string, m *backup.Manifest) ResultJSON {
 	return ResultJSON{
 		Path: s.String(name), ClusterName: m.ClusterName, ClusterID: m.ClusterID, BeganAt: m.BeganAt, EndedAt: m.EndedAt, FeatureLevel: m.FeatureLevel,
 		Shards: len(m.Files) - 1, Instances: m.Instances, Bytes: m.Bytes(), Digest: m.Digest.String(),
+		MissingShards: cli.MapSlice(m.Missing, func(lacks backup.Missing) uint32 { return lacks.Shard }),
 	}
+}
+
+// lacks names the shards that a partial backup lacks. It returns "" for a whole one.
+func (b ResultJSON) lacks() string {
+	return strings.Join(cli.MapSlice(b.MissingShards, func(id uint32) string { return fmt.Sprint("shard ", id) }), ", ")
 }
 
 // places has the flags that say how to reach a place for backups.
@@ -83,6 +91,7 @@ AWS_SHARED_CREDENTIALS_FILE; AWS_REGION; and AWS_ENDPOINT_URL for other servers.
 func newCreateCommand(a *cli.App) *cobra.Command {
 	var p places
 	var keep int
+	var partial bool
 	cmd := &cobra.Command{
 		Use:   "create TARGET",
 		Short: "Back up the cluster while it runs",
@@ -91,7 +100,11 @@ acknowledged before the command began, and some of what came later. Needs the
 role backup, which operator and admin include.
 
 --keep counts and removes only backups of this cluster. Those of any other
-cluster stay, also of the one that this cluster was restored from.`,
+cluster stay, also of the one that this cluster was restored from.
+
+A backup fails if a shard does not respond. With --partial, it saves the other
+shards, and names those that it lacks. A partial backup does not count as the
+last backup in metrics, and --keep removes no whole backup for it.`,
 		Example: "  spex backup create /var/backups/spex --keep 48\n  spex backup create s3://backups/spex",
 		Args:    cli.ExactArgs("TARGET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -110,13 +123,15 @@ cluster stay, also of the one that this cluster was restored from.`,
 					return err
 				}
 				seen := startMeter(a, "backing up", 0)
-				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: now, Progress: seen.add, Counted: seen.count})
+				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: now, Progress: seen.add, Counted: seen.count, Partial: partial})
 				seen.stop()
 				if err != nil {
 					return err
 				}
 				out := toJSON(s, m.Name, m)
-				if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
+				if len(m.Missing) > 0 {
+					a.Warnf("the backup is partial: keep the older backups, and see 'spex cluster status'")
+				} else if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
 					a.Notef("The backup is complete, but the cluster could not record that: %v", err)
 				}
 				var failed error
@@ -138,12 +153,16 @@ cluster stay, also of the one that this cluster was restored from.`,
 		},
 	}
 	cmd.Flags().IntVar(&keep, "keep", 0, "then remove the oldest backups of this cluster until this `number` is left; 0 keeps all")
+	cmd.Flags().BoolVar(&partial, "partial", false, "leave out the shards that do not respond, instead of failing")
 	p.flags(cmd)
 	return cmd
 }
 
 func draw(w io.Writer, what string, b ResultJSON) {
 	cli.Printf(w, "%s %d instances of the cluster %s, %s in %d shards: %s\n", what, b.Instances, b.ClusterName, showBytes(b.Bytes), b.Shards, b.Path)
+	if b.lacks() != "" {
+		cli.Printf(w, "This backup lacks %s.\n", b.lacks())
+	}
 	for _, old := range b.Removed {
 		cli.Printf(w, "Removed %s\n", old)
 	}
@@ -176,7 +195,11 @@ would take. The command asks no cluster.`,
 				return err
 			}
 			out := toJSON(s, name, m)
-			return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, "The backup is whole:", out) })
+			verdict := "The backup is whole:"
+			if len(m.Missing) > 0 {
+				verdict = "The partial backup is undamaged:"
+			}
+			return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, verdict, out) })
 		},
 	}
 	p.flags(cmd)
@@ -187,7 +210,7 @@ func newListCommand(a *cli.App) *cobra.Command {
 	var p places
 	cmd := &cobra.Command{
 		Use:     "list TARGET",
-		Short:   "List the whole backups of a directory or a bucket",
+		Short:   "List the finished backups of a directory or a bucket",
 		Example: "  spex backup list s3://backups/spex",
 		Args:    cli.ExactArgs("TARGET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -219,6 +242,11 @@ func newListCommand(a *cli.App) *cobra.Command {
 					t.Row(cli.ShowSecond(b.BeganAt), b.ClusterName, b.ClusterID, b.Instances, showBytes(b.Bytes), b.Path)
 				}
 				t.Write(w, p)
+				for _, b := range list {
+					if b.lacks() != "" {
+						cli.Printf(w, "%s is partial: it lacks %s.\n", b.Path, b.lacks())
+					}
+				}
 			}))
 		},
 	}

@@ -23,6 +23,7 @@ func NewRestoreCommand(a *cli.App) *cobra.Command {
 	var p places
 	var opts backup.RestoreOptions
 	var cancel, empty bool
+	var older string
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Restore a backup into a fresh cluster",
@@ -37,6 +38,9 @@ TARGET has backups of unrelated clusters, the command asks for a name.
 Programs are refused until everything is restored and compared with the backup.
 If the command is interrupted, run it again. Timeouts count from the restore. The
 cluster keeps its own id, nodes and tokens. Needs the role admin.
+
+A partial backup needs --missing-from or --missing-empty for the shards that it
+lacks. 'spex deviations' then lists the loss as not checked.
 
 If 'spex cluster status' said that the time in the Raft log is ahead of the
 cluster's clock, correct the clocks, and restore with --reset-time.`,
@@ -61,6 +65,12 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 				if err != nil {
 					return err
 				}
+				if older != "" {
+					opts.MissingFrom, err = p.open(a, older)
+					if err != nil {
+						return err
+					}
+				}
 				return restore(ctx, a, c, s, name, opts)
 			})
 		},
@@ -69,6 +79,8 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
 	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room, or --reset-time could let a retry count twice")
 	f.BoolVar(&opts.ResetTime, "reset-time", false, "set times that lie in the future back to now, after the clocks were ahead")
+	f.StringVar(&older, "missing-from", "", "take the shards that a partial backup lacks from the newest older backup at this `place` that has them")
+	f.BoolVar(&opts.MissingEmpty, "missing-empty", false, "let the shards that a partial backup lacks begin empty, unless --missing-from has them")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
 	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)

@@ -44,6 +44,14 @@ func (l Ledger) Count(k Key, n uint64, at int64, example *statev1.ReportRecord) 
 	l.store(e)
 }
 
+// CountDetailed adds one to an outcome, and says what has happened.
+func (l Ledger) CountDetailed(k Key, at int64, detail string) {
+	e := l.edit(k)
+	e.count(1, at, nil)
+	e.Detail = detail
+	l.store(e)
+}
+
 // Mend counts unchecked records as withdrawn, since they are read again.
 func (l Ledger) Mend(k Key, n uint64) {
 	if n > 0 {

@@ -36,6 +36,8 @@ const (
 	Gap
 	// Dropped is for a step that a client has given up without sending it.
 	Dropped
+	// ShardLost counts the restores that lacked the newest data of a shard, so no account has it.
+	ShardLost
 )
 
 // A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
@@ -68,7 +70,7 @@ var outcomeNames = map[Outcome]string{
 	OrderUnknown: "order_unknown", TooLate: "too_late", DataDiffers: "data_differs", Held: "held", LostStep: "lost", NoEarlierState: "no_earlier_state", Gap: "gap",
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
-	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column",
+	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

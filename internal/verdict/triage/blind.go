@@ -32,6 +32,7 @@ const (
 	Pending        = "pending"
 	Held           = "held"
 	ShardSilent    = "shard"
+	ShardLost      = "shard_lost"
 	Truncated      = "truncated"
 	Upgrade        = "upgrade"
 	OldCatalog     = "catalog"

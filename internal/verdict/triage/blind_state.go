@@ -55,6 +55,7 @@ var lives = map[string]life{
 	OldCatalog:  {groupCluster, nil, "This line ends when the catalog has a leader."},
 	Upgrade:     {groupCluster, nil, "This line ends when the upgrade is finished."},
 	LogAhead:    {groupCluster, nil, "This line ends when the clock reaches the time in the log."},
+	ShardLost:   {groupCluster, ofEvents, "Report the lost steps again from your own records. A mark covers only the losses so far."},
 	Unaccounted: {groupCluster, ofEvents, "This is a fault of Spex: please report it."},
 
 	SourceBehind:  {groupSource, ofCondition, "This line ends when the source has caught up, or is released."},
@@ -99,6 +100,8 @@ func identify(b *spexv1.BlindSpot) {
 		// Nobody can know a gap before it has happened, so the next gap makes a new line.
 		l.marks, l.remedy = ofEvents, "What happened in a gap cannot be read again. A mark covers only the gaps so far."
 		reason += strconv.FormatUint(b.Count, 10)
+	case b.Kind == ShardLost:
+		reason = strconv.FormatUint(b.Count, 10)
 	case b.Kind == Refused && slices.Contains(malformed, reason):
 		l.remedy = "The response to each step had the details. Spex may not recognise a corrected step, so this line can stay."
 	case b.Kind == SourceLost && reason != "":

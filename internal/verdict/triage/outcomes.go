@@ -35,7 +35,7 @@ func OutcomePart(e *ledger.Entry, now time.Time) *spexv1.BlindSpot {
 		b.Kind, b.Reporter, b.Reason = Refused, e.Reporter, name
 	case sourceLosses[name].did != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
-	case droppedTexts[name] != "" || name == OrderUnknown:
+	case droppedTexts[name] != "" || name == OrderUnknown || name == ShardLost:
 		b.Kind = name
 	default:
 		b.Kind = Unaccounted
@@ -121,7 +121,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		return sums[name]
 	}
 	for _, part := range f.BlindSpots {
-		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown}, part.Kind) {
+		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown, ShardLost}, part.Kind) {
 			continue
 		}
 		sum := sumOf(part)
@@ -185,6 +185,8 @@ func describeOutcome(b *spexv1.BlindSpot) {
 		b.Text = fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance, "+
 			"lie before the beginning, or come from a clock that may be slow. Check your clocks, lower clock_tolerance if they agree, give the beginning an event time, "+
 			"or let each step name its cause with 'after'.", wording.Count(b.Count, "instance"))
+	case ShardLost:
+		b.Text = "Steps and their findings were lost with a shard, and instances that lack a step may seem to deviate. " + b.Text
 	case Refused:
 		name := strings.ToUpper(b.Reason)
 		why := cmp.Or(refusalTexts[typesv1.Reason(typesv1.Reason_value["REASON_"+name])], "the error was "+name)
