@@ -18,6 +18,9 @@ const (
 	linkPause = 250 * time.Millisecond
 	// refusedPause is linkPause for a server that does not accept links: it runs an older release.
 	refusedPause = 30 * time.Second
+	// distrustFor is how long the client ignores a route that has failed. A node that is cut off never hears of its successor,
+	// and may go on naming itself as the leader.
+	distrustFor = 30 * time.Second
 )
 
 // callLinks has the links to the nodes. It finds the one to the leader of an instance's shard.
@@ -27,7 +30,7 @@ type callLinks struct {
 	// running counts the goroutines of the links.
 	running sync.WaitGroup
 
-	mu sync.Mutex // guards byAddress
+	mu sync.Mutex // guards byAddress and its slots
 	// byAddress has the newest link to each address.
 	byAddress map[string]*linkSlot
 }
@@ -37,6 +40,8 @@ type linkSlot struct {
 	link *callLink
 	// notBefore is when another link may be opened, once this one has ended.
 	notBefore time.Time
+	// failed has when the node last failed to serve a shard as its leader, by the index in routeTable.leaders.
+	failed map[uint16]time.Time
 }
 
 // routeTable has the leader of each slot.
@@ -78,11 +83,12 @@ func (s *callLinks) find(ctx context.Context, in instanceKey) *callLink {
 		return nil
 	}
 	if t := s.routes.Load(); t != nil {
-		leader := &t.leaders[t.shards[slot.Of(in.namespace, in.id)]]
+		shard := t.shards[slot.Of(in.namespace, in.id)]
+		leader := &t.leaders[shard]
 		if l := leader.link.Load(); l != nil && !l.ended.Load() {
 			return l
 		}
-		if leader.address != "" {
+		if leader.address != "" && s.trusts(leader.address, shard) {
 			if ep := s.c.pool.follow(leader.address); ep != nil {
 				if l := s.to(ep); l != nil {
 					leader.link.Store(l)
@@ -98,6 +104,30 @@ func (s *callLinks) find(ctx context.Context, in instanceKey) *callLink {
 	return s.to(ep)
 }
 
+// distrust records that the node of a link has not served an instance. The other shards of that node keep their routes.
+func (s *callLinks) distrust(l *callLink, in instanceKey) {
+	t := s.routes.Load()
+	if t == nil {
+		return
+	}
+	shard := t.shards[slot.Of(in.namespace, in.id)]
+	if t.leaders[shard].address != l.ep.address {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byAddress[l.ep.address].failed[shard] = time.Now()
+	t.leaders[shard].link.Store(nil)
+}
+
+// trusts reports whether steps of a shard may go straight to the address that the routes name.
+func (s *callLinks) trusts(address string, shard uint16) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := s.byAddress[address]
+	return at == nil || time.Since(at.failed[shard]) >= distrustFor
+}
+
 // to returns the link to an endpoint, and opens one if there is none. It returns nil while the
 // endpoint has none that can be used.
 func (s *callLinks) to(ep *endpoint) *callLink {
@@ -105,7 +135,7 @@ func (s *callLinks) to(ep *endpoint) *callLink {
 	defer s.mu.Unlock()
 	at := s.byAddress[ep.address]
 	if at == nil {
-		at = &linkSlot{}
+		at = &linkSlot{failed: map[uint16]time.Time{}}
 		s.byAddress[ep.address] = at
 	}
 	if at.link != nil {
@@ -123,6 +153,6 @@ func (s *callLinks) to(ep *endpoint) *callLink {
 		}
 		s.c.stats.reconnects.Add(1)
 	}
-	*at = linkSlot{link: s.c.openLink(ep)}
+	*at = linkSlot{link: s.c.openLink(ep), failed: at.failed}
 	return at.link
 }

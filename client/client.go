@@ -194,7 +194,7 @@ func (c *Client) callContext(ctx context.Context, begun time.Time) (context.Cont
 }
 
 // Status asks a node about the whole cluster; if hash is set, every replica also computes a hash of
-// its state, for which it must read the whole state.
+// its state, for which it must read the whole state. It prefers a node that reaches most of the others.
 func (c *Client) Status(ctx context.Context, hash bool) (*spexv1.GetStatusResponse, error) {
 	return unary(ctx, c, call{name: "GetStatus"}, &spexv1.GetStatusRequest{StateHash: hash},
 		func(ep *endpoint) rpc[spexv1.GetStatusRequest, spexv1.GetStatusResponse] {

@@ -156,6 +156,11 @@ func (e *Error) Temporary() bool {
 // unanswered reports whether an attempt ran out of time before an answer came.
 func (e *Error) unanswered() bool { return e.Reason == 0 && e.Code == codes.DeadlineExceeded }
 
+// unserved reports whether the node has said that it cannot serve the request, while another node may.
+func (e *Error) unserved() bool {
+	return reasons[e.Reason].fate == retryElsewhere && e.Reason != typesv1.Reason_REASON_NOT_LEADER
+}
+
 // stay reports whether another node would answer the same.
 func (e *Error) stay() bool { return reasons[e.Reason].fate == retryHere }
 

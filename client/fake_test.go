@@ -181,8 +181,11 @@ type fakeNode struct {
 	importPart func(*spexv1.ImportModelRequest)
 	list       func(*spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
 	history    func(*spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error)
-	spec       []byte
-	model      []*typesv1.Transition
+	status     *spexv1.GetStatusResponse
+	// cutOff keeps the node from reading the catalog.
+	cutOff bool
+	spec   []byte
+	model  []*typesv1.Transition
 }
 
 // Accept wraps the listener, to record the connections.
@@ -545,6 +548,9 @@ func (n *fakeNode) GetVersion(context.Context, *spexv1.GetVersionRequest) (*spex
 }
 
 func (n *fakeNode) ListSpecifications(context.Context, *spexv1.ListSpecificationsRequest) (*spexv1.ListSpecificationsResponse, error) {
+	if n.cutOff {
+		return nil, hang(n, nil)
+	}
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
 	if n.cluster.empty {

@@ -190,6 +190,7 @@ func (f *flight) answered(answer frames.Frame, failure error) {
 		f.end(nil)
 		return
 	}
+	f.checkRoute(f.link.ep, err)
 	go func() {
 		ctx, cancel := f.c.callContext(f.ctx, f.begun)
 		defer cancel()
@@ -216,8 +217,27 @@ func (f *flight) repeat() error {
 		}
 		f.renewCatalogIndex()
 		sent, err = f.invoke(ctx, ep)
-		return sent, f.settle(sent, err)
+		err = f.settle(sent, err)
+		f.checkRoute(ep, err)
+		return sent, err
 	})
+}
+
+// checkRoute keeps later steps from the link of this flight, if an attempt shows that its node cannot serve them.
+func (f *flight) checkRoute(ep *endpoint, err error) {
+	if err == nil || f.link == nil || f.link.ep != ep {
+		return
+	}
+	if e := fromRPC(err); !e.unserved() && !e.unanswered() {
+		return
+	}
+	if f.part == nil {
+		f.c.links.distrust(f.link, f.timed().key())
+		return
+	}
+	for _, step := range f.part.req.Transitions {
+		f.c.links.distrust(f.link, keyOf(step))
+	}
 }
 
 // invoke makes one ordinary call.

@@ -60,17 +60,16 @@ func (c *Client) GetModel(ctx context.Context, spec string, specVersion uint64) 
 func (c *Client) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error) {
 	req = proto.CloneOf(req)
 	req.Namespace = c.opts.Namespace
-	var whole *spexv1.GetModelResponse
-	err := c.do(ctx, call{name: "GetModel"}, func(ctx context.Context, ep *endpoint) (bool, error) {
-		whole = &spexv1.GetModelResponse{}
+	return fromMajority(ctx, c, call{name: "GetModel"}, func(ctx context.Context, ep *endpoint) (*spexv1.GetModelResponse, bool, error) {
+		whole := &spexv1.GetModelResponse{}
 		size := 0
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := spexv1.NewModelServiceClient(ep.conn).GetModel(ctx, req)
 		if err != nil {
-			return false, err
+			return nil, false, err
 		}
-		return true, download(stream, func(m *spexv1.GetModelResponse) error {
+		return whole, true, download(stream, func(m *spexv1.GetModelResponse) error {
 			if size += proto.Size(m); size > maxDownloadBytes {
 				return errDownloadTooLarge
 			}
@@ -78,10 +77,6 @@ func (c *Client) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*s
 			return nil
 		})
 	})
-	if err != nil {
-		return nil, err
-	}
-	return whole, nil
 }
 
 // ImportModel adds transitions to the model of the newest version of a specification. learning

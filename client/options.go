@@ -42,7 +42,7 @@ const (
 // Options configures a Client. Addresses is required; everything else has a default.
 type Options struct {
 	// Addresses are the client listeners of nodes, as host:port. One is enough; with more, the
-	// client continues while a node is down.
+	// client continues while a node is down or cut off. It begins at a random address.
 	Addresses []string
 	// Namespace of all calls; empty means "default".
 	Namespace string

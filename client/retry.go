@@ -46,12 +46,12 @@ type rpc[Req, Resp any] = func(context.Context, *Req, ...grpc.CallOption) (*Resp
 
 // unary performs a unary call with retries.
 func unary[Req, Resp any](ctx context.Context, c *Client, cl call, req *Req, method func(*endpoint) rpc[Req, Resp]) (*Resp, error) {
-	var resp *Resp
-	err := c.do(ctx, cl, func(ctx context.Context, ep *endpoint) (bool, error) {
-		return invoke(req, func(to grpc.CallOption) (err error) {
+	resp, err := fromMajority(ctx, c, cl, func(ctx context.Context, ep *endpoint) (resp *Resp, sent bool, err error) {
+		sent, err = invoke(req, func(to grpc.CallOption) (err error) {
 			resp, err = method(ep)(ctx, req, to)
 			return err
 		})
+		return resp, sent, err
 	})
 	if err != nil {
 		return nil, err
@@ -152,6 +152,8 @@ func (c *Client) afterAttempt(ctx context.Context, p *progress, ep *endpoint, se
 	c.async.outage.noteAttempt(e, isAsync(ctx))
 	if e.unanswered() {
 		c.pool.leaveUnanswered(ep)
+	} else if e.unserved() {
+		c.pool.leave(ep) // also if this call ends here: the next one must not meet the same node
 	}
 	if ctx.Err() != nil {
 		return false, c.gaveUp(ctx, p)

@@ -168,6 +168,8 @@ type watcher struct {
 	// blind counts consecutive responses with failures. moves counts the addresses that the
 	// watch has left for this reason since the last response without failures.
 	blind, moves int
+	// checked is when the watch last asked whether its node is cut off.
+	checked time.Time
 }
 
 func (w *watcher) heartbeat() time.Duration {
@@ -266,13 +268,26 @@ func (w *watcher) read(ctx context.Context, ep *endpoint, req *spexv1.WatchReque
 		if !w.deliver(ep.address, resp) {
 			return true, nil
 		}
-		if w.blind >= watchPatience && w.moves < len(w.c.opts.Addresses)-1 {
+		if w.blind >= watchPatience && w.shouldMove(ctx, ep) {
 			w.blind = 0
 			w.moves++
 			return true, errBlind
 		}
 		timer.Reset(silence)
 	}
+}
+
+// shouldMove reports whether to leave a node that cannot read some shards. Once the watch has tried all addresses, it takes
+// these shards for dead, and leaves only a node that is cut off.
+func (w *watcher) shouldMove(ctx context.Context, ep *endpoint) bool {
+	if w.moves < len(w.c.opts.Addresses)-1 {
+		return true
+	}
+	if time.Since(w.checked) < w.heartbeat() {
+		return false
+	}
+	w.checked = time.Now()
+	return w.c.shouldLeave(ctx, ep)
 }
 
 // why returns errSilent when the timer has ended the connection, else err.
