@@ -138,7 +138,8 @@ func (set *replicaSet) stuckSplit() string {
 		return ""
 	}
 	return fmt.Sprintf("the split of shard %d into the new shard %d has not finished after %s, and instances of both may be unavailable: "+
-		"start the nodes that had shard %[1]d when it began, or if most of their disks are lost, see `spex recover --help`", s.GetParent(), s.GetChild(), time.Since(since).Round(time.Second))
+		"start the nodes that had shard %[1]d when it began, or if most of their disks are lost, see `spex recover --help`. "+
+		"Ask those nodes first: this node may only be cut off, and a recovery can lose data", s.GetParent(), s.GetChild(), time.Since(since).Round(time.Second))
 }
 
 func (set *replicaSet) openSeeded() {

@@ -37,11 +37,14 @@ func (s StatusJSON) withoutSharedNames() StatusJSON {
 	return s
 }
 
-// silenceProblem says what to do about a node that does not respond.
-func silenceProblem(n nodeJSON, all []nodeJSON) string {
+// silenceProblem says what to do about a node that does not respond. In the view of a minority, that node may be healthy.
+func silenceProblem(n nodeJSON, all []nodeJSON, minority bool) string {
 	if n.CallsOut {
 		return fmt.Sprintf("node %s runs, but cannot be called: open its peer port %s to the other nodes in your firewalls, and check its --peer-advertise",
 			nodeLabel(n.ID, n.Name), n.PeerAddress)
+	}
+	if minority {
+		return fmt.Sprintf("node %s does not answer", nodeLabel(n.ID, n.Name))
 	}
 	for _, other := range all {
 		if n.Name != "" && other.Name == n.Name && other.Reachable {

@@ -19,9 +19,13 @@ func statusProblems(s StatusJSON) []string {
 	}
 	named := s.Nodes
 	s = s.withoutSharedNames()
+	minority := minorityProblem(s)
+	if minority != "" {
+		problems = append(problems, minority)
+	}
 	for i, n := range s.Nodes {
 		if !n.Reachable {
-			problems = append(problems, silenceProblem(named[i], named))
+			problems = append(problems, silenceProblem(named[i], named, minority != ""))
 		}
 		for _, alarm := range n.Alarms {
 			problems = append(problems, fmt.Sprintf("node %s: %s", nodeLabel(n.ID, n.Name), alarm))

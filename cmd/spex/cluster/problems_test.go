@@ -127,3 +127,13 @@ func TestStatusAdvisesToRemoveNoNodeThatRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestAMinorityAdvisesNoRemoval(t *testing.T) {
+	s := sixShards()
+	s.Nodes[1].Reachable = false
+	s.Nodes[2].Reachable = false
+	got := strings.Join(statusProblems(s), "\n")
+	if !strings.HasPrefix(got, "this is only the view of n1, which reaches 1 of 3 nodes") || strings.Contains(got, "remove") {
+		t.Error(got)
+	}
+}

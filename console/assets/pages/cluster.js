@@ -55,6 +55,13 @@ export function health(status) {
   const alarms = status.nodes.flatMap(n => n.alarms.map(a => `${n.name}: ${a}`));
   const line = `${count(status.nodes.length, 'node')}, ${count(status.shards.length, 'shard')}, ${survives(least)}`;
   const names = nodes => list(nodes.map(n => label(status, n)));
+  const reached = status.nodes.length - lost.length, silent = lost.filter(n => n.state !== 'NODE_STATE_REMOVED');
+  if (silent.length && silent.length >= reached) {
+    const title = leaderless.length ? `${count(leaderless.length, 'shard')} without a leader` : `No answer from ${names(silent)}`;
+    const reason = leaderless[0]?.no_leader ? ` The reason: ${leaderless[0].no_leader}.` : '';
+    const view = `This is only the view of one node, which reaches ${reached} of ${reached + silent.length} and may be cut off while the others serve.`;
+    return { kind: 'violates', title, line, what: `${view}${reason} Ask the other servers, and start those that are down.` };
+  }
   if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: `Steps of these shards wait. ${leaderless[0].no_leader ? `The reason: ${leaderless[0].no_leader}.` : 'Start the servers that do not answer.'}` };
   const walled = lost.filter(n => n.calls_out);
   if (walled.length) return { kind: 'violates', title: `${names(walled)} cannot be called`, line, what: `The server runs. Open its peer port ${walled[0].peer_address} to the other nodes in your firewalls.` };
