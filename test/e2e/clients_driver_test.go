@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,7 +102,7 @@ func (d *clientDriver) exit() {
 // runDriver is the driver of the Go client.
 func runDriver() int {
 	options := client.Options{
-		Addresses: []string{os.Getenv("SPEX_ADDR")}, Namespace: os.Getenv("SPEX_NAMESPACE"), Timeout: time.Minute,
+		Addresses: strings.Split(os.Getenv("SPEX_ADDR"), ","), Namespace: os.Getenv("SPEX_NAMESPACE"), Timeout: time.Minute,
 		Async: client.Async{Dir: os.Getenv("SPEX_QUEUE_DIR"), BeginWait: time.Minute},
 	}
 	if ca := os.Getenv("SPEX_CA"); ca != "" {

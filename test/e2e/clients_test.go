@@ -28,6 +28,7 @@ func TestClients(t *testing.T) {
 		scenarios := map[string]func(*clientScene){
 			"kills": (*clientScene).kills, "outage": (*clientScene).outage, "details": (*clientScene).details,
 			"verdicts": (*clientScene).verdicts, "exit": (*clientScene).exit, "tls": (*clientScene).tls,
+			"cut-off": (*clientScene).cutOff, "dead-shard": (*clientScene).deadShard,
 		}
 		if language != "go" { // it returns ErrFull, keeps refused steps, locks its directory, and has spextest
 			scenarios["full"] = (*clientScene).full
@@ -40,6 +41,7 @@ func TestClients(t *testing.T) {
 				t.Parallel()
 				scene := &clientScene{t: t, language: language, command: command, namespace: language + "-" + name}
 				scene.proxy = startFaultyProxy(t, s.nodes[0].client, web)
+				scene.grpcAddr, scene.httpAddr = s.nodes[0].client, web
 				scene.connect(client.Options{Addresses: s.addresses()})
 				scenario(scene)
 			})
@@ -53,6 +55,8 @@ type clientScene struct {
 	language, namespace string
 	command             []string
 	proxy               *faultyProxy
+	// grpcAddr and httpAddr are those of the server.
+	grpcAddr, httpAddr string
 	// direct reads the results, without the proxy.
 	direct *client.Client
 }
@@ -219,7 +223,7 @@ func (s *clientScene) tls() {
 	s.must(err)
 	secure := startServers(s.t, 1, append(secrets.Flags(), "--shards", "1", "--replicas", "1", "--http-listen", web)...)
 	s.connect(secrets.Options(client.Options{Addresses: secure.addresses()}, secrets.Admin))
-	s.proxy.down.Store(true) // so the first URL fails
+	s.proxy.down.Store(true) // so only the second URL works
 	d := s.start("", "SPEX_ADDR="+secure.nodes[0].client, "SPEX_URL=http://"+s.proxy.addr+",https://"+web, "SPEX_CA="+secrets.CA, "SPEX_TOKEN="+secrets.Admin)
 	d.do("begin", "a", "sale")
 	d.flush()

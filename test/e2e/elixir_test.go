@@ -350,3 +350,16 @@ paid --[ship]-> away
 		}
 	}
 }
+
+// TestElixirLeavesACutOffNode: writes and lists find the one node of three that serves them.
+func TestElixirLeavesACutOffNode(t *testing.T) {
+	t.Parallel()
+	s, e := startElixir(t)
+	s.spex("spec", "apply", "../../docs/examples/order.yaml")
+	_, e.url = startFronts(t, s.nodes[0].client, strings.TrimPrefix(e.url, "http://"), firstTwoCutOff())
+	e.run("-r", "load.exs", "-e", `
+{:ok, _} = SpexService.start_link(url: System.fetch_env!("SPEX_URL"))
+:ok = SpexService.init_instance("order", 1)
+{:ok, [%{identifier: 1}]} = SpexService.all_instances()
+`)
+}

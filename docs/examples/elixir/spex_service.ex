@@ -13,6 +13,7 @@ defmodule SpexService do
   A read sees the calls that the process made before it.
 
   The options are `:url`, `:namespace`, and `:distribution_factor`: how many calls are under way at a time (64).
+  `:url` may name several nodes, separated by commas. The module begins at a random one, and leaves a node that cannot serve it.
   The number of shards belongs to the service: `spex server --shards`.
   """
   require Logger
@@ -22,6 +23,7 @@ defmodule SpexService do
   alias SpexService.{Error, JSON, Terms}
 
   @patience_ms 10_000
+  @attempt_ms 4_000
 
   def child_spec(opts), do: %{id: __MODULE__, type: :supervisor, start: {__MODULE__, :start_link, [opts]}}
 
@@ -33,7 +35,9 @@ defmodule SpexService do
 
     {:ok, _} = Application.ensure_all_started(:inets)
     namespace = Keyword.get(opts, :namespace, "default")
-    :persistent_term.put(__MODULE__, Keyword.fetch!(opts, :url) <> "/v1/namespaces/" <> segment(namespace))
+    bases = for url <- String.split(Keyword.fetch!(opts, :url), ","), do: String.trim(url) <> "/v1/namespaces/" <> segment(namespace)
+    # The counter has how often the workers have left a node.
+    :persistent_term.put(__MODULE__, {Enum.shuffle(bases), :atomics.new(1, [])})
     PartitionSupervisor.start_link(name: __MODULE__, partitions: partitions, child_spec: {Agent, fn -> nil end})
   end
 
@@ -108,7 +112,7 @@ defmodule SpexService do
   @doc "Returns `{file name, content}` for each model. `spex model import` and `spex check` read these files."
   def export_impl_models do
     each_model(fn name ->
-      with {:ok, file} <- request(:get, {url("/models/" <> segment(name)), [{~c"accept", ~c"text/plain"}]}),
+      with {:ok, file} <- request(:get, {"/models/" <> segment(name), [{~c"accept", ~c"text/plain"}]}),
            do: {:ok, {name <> ".spex", file}}
     end)
   end
@@ -272,12 +276,18 @@ defmodule SpexService do
     end
   end
 
-  # A response that lacks a shard is an error here, since a part must not pass for the whole.
-  defp get(path, query) do
+  # A response that lacks a shard is an error here, since a part must not pass for the whole. Another node may have the whole.
+  defp get(path, query, asked \\ 1) do
+    {turn, _} = current_node()
+
     with {:ok, body} <- request(:get, {url(path, query), []}) do
       case JSON.decode(body) do
         %{"failures" => [%{"shard" => shard, "error" => error} | _]} ->
-          {:error, %Error{reason: :unavailable, message: "shard #{shard}: #{error["message"]}"}}
+          leave_node(turn)
+
+          if asked < node_count(),
+            do: get(path, query, asked + 1),
+            else: {:error, %Error{reason: :unavailable, message: "shard #{shard}: #{error["message"]}"}}
 
         whole ->
           {:ok, whole}
@@ -289,7 +299,7 @@ defmodule SpexService do
   defp post(path, body, id) do
     body = body |> Map.put(:request_id, request_id()) |> JSON.encode() |> IO.iodata_to_binary()
 
-    with {:ok, body} <- about(request(:post, {url(path), [], ~c"application/json", body}), id) do
+    with {:ok, body} <- about(request(:post, {path, [], ~c"application/json", body}), id) do
       case JSON.decode(body) do
         %{"rejected" => true} = step -> {:error, rejection(step, id)}
         _ -> :ok
@@ -299,9 +309,22 @@ defmodule SpexService do
 
   defp path(id), do: "/instances/" <> segment(text(id))
 
-  defp url(path), do: String.to_charlist(:persistent_term.get(__MODULE__) <> path)
-  defp url(path, []), do: url(path)
-  defp url(path, query), do: url(path <> "?" <> URI.encode_query(query))
+  defp url(path, []), do: path
+  defp url(path, query), do: path <> "?" <> URI.encode_query(query)
+
+  @spec node_count() :: pos_integer()
+  defp node_count, do: length(elem(:persistent_term.get(__MODULE__), 0))
+
+  @spec current_node() :: {integer(), String.t()}
+  defp current_node do
+    {bases, turns} = :persistent_term.get(__MODULE__)
+    turn = :atomics.get(turns, 1)
+    {turn, Enum.at(bases, rem(turn, length(bases)))}
+  end
+
+  # Of the workers that fail at the same node, only the first moves on.
+  @spec leave_node(integer()) :: :ok | integer()
+  defp leave_node(turn), do: :atomics.compare_exchange(elem(:persistent_term.get(__MODULE__), 1), 1, turn, turn + 1)
 
   defp request(method, request), do: request(method, request, System.monotonic_time(:millisecond) + @patience_ms, 20)
 
@@ -309,7 +332,12 @@ defmodule SpexService do
     left = patience_ends - System.monotonic_time(:millisecond)
     # Each attempt has the time of its sending, so that the service can correct the event times of a wrong clock.
     headers = [{~c"spex-sent-at", String.to_charlist(now())} | elem(request, 1)]
-    answer = :httpc.request(method, put_elem(request, 1, headers), [timeout: max(left, 1)], body_format: :binary)
+    {turn, base} = current_node()
+    attempt = request |> put_elem(0, String.to_charlist(base <> elem(request, 0))) |> put_elem(1, headers)
+    # A silent node must leave time for the others.
+    timeout = if node_count() > 1, do: min(left, @attempt_ms), else: left
+    answer = :httpc.request(method, attempt, [timeout: max(timeout, 1)], body_format: :binary)
+    if may_work_later?(answer), do: leave_node(turn)
 
     if may_work_later?(answer) and System.monotonic_time(:millisecond) + 2 * pause < patience_ends do
       Process.sleep(div(pause, 2) + :rand.uniform(pause))

@@ -18,7 +18,7 @@ from ._context import sender_of, with_cause
 from ._delivery import Delivery
 from ._encoding import encode, text
 from ._queue import Entry, Queue
-from ._transport import Endpoints, Transport
+from ._transport import Endpoints
 from ._types import BeginOptions, Id, SpexError, Stats, StepOptions, Verdict
 from ._verify import faults_of
 
@@ -116,7 +116,8 @@ class Spex:
         for name in map(text, (id, *more)):
             with self._queue.lock:
                 gap = self._queue.gaps.get(f"{self._namespace}/{name}")
-            faults = [f"a step is missing: {gap}"] if gap else faults_of(self._endpoints, self._namespace, name)
+            transport = self._delivery.new_transport()
+            faults = [f"a step is missing: {gap}"] if gap else faults_of(transport, self._namespace, name)
             lines += [f"{name}: {fault}" for fault in faults]
         if lines:
             raise AssertionError("\n".join(lines))
@@ -157,7 +158,7 @@ class Spex:
     def _reset(self) -> None:
         """Make what belongs to one process. After a fork, the parent sends the steps that were waiting."""
         self._queue = Queue(self._namespace, self._directory, self._max_bytes)
-        self._delivery = Delivery(self._queue, Transport(self._endpoints), self._report)
+        self._delivery = Delivery(self._queue, self._endpoints, self._report)
 
     def _ask(self, id: Id, action: str, options: StepOptions) -> futures.Future[Verdict]:
         verdict: futures.Future[Verdict] = futures.Future()

@@ -1,4 +1,8 @@
-"""Sends a queue in a thread, one batch at a time, so that the steps of an instance stay in order."""
+"""Sends a queue in two lanes, each a thread with one batch at a time. An instance is in one lane, and so in order.
+
+An instance whose step must be repeated moves to the retry lane, which tries one node after the other. The main lane
+follows it to a node that takes such a step. So the client leaves a node that is cut off, but not for a dead shard.
+"""
 
 import random
 import threading
@@ -8,7 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from ._queue import Entry, Queue
-from ._transport import Transport, error_of
+from ._transport import Endpoints, Transport, error_of
 from ._types import SpexError, Verdict
 
 LINGER = 0.02
@@ -32,24 +36,32 @@ FINAL = {
 
 
 class Delivery:
-    """The thread of one process."""
+    """The threads of one process."""
 
-    def __init__(self, queue: Queue, transport: Transport, report: Callable[[SpexError], None]) -> None:
+    def __init__(self, queue: Queue, endpoints: Endpoints, report: Callable[[SpexError], None]) -> None:
         self._queue = queue
-        self._transport = transport
+        self._endpoints = endpoints
+        self._transport = Transport(endpoints)
         self._report = report
-        self._changed = threading.Condition(queue.lock)  # guards the next three fields
-        self._started = False
+        self._changed = threading.Condition(queue.lock)  # guards the next four fields
+        self._unstarted = [self._run, self._run_retries]
+        self._retrying: set[str] = set()  # the instances of the retry lane
         self._idle = False
         self._urgent = False
+        self._has_retries = threading.Condition(queue.lock)
         self.stopped = threading.Event()
+
+    def new_transport(self) -> Transport:
+        """Return a transport for another thread, which begins at the node that takes the steps."""
+        return Transport(self._endpoints, self._transport.node)
 
     def wake(self, urgent: bool = False) -> None:
         """Have new entries sent soon, or at once. The caller holds the lock of the queue."""
-        if not self._started:
+        if self._unstarted:
             with suppress(RuntimeError):  # the interpreter ends, or has too many threads
-                threading.Thread(target=self._run, name="spex", daemon=True).start()
-                self._started = True
+                while self._unstarted:
+                    threading.Thread(target=self._unstarted[0], name="spex", daemon=True).start()
+                    del self._unstarted[0]
         if urgent or self._idle:
             self._urgent |= urgent
             self._idle = False
@@ -88,28 +100,73 @@ class Delivery:
             failed = True
             try:
                 for batch in self._batches(self._await_entries(), blocked):
-                    self._send(batch, blocked)
-                failed = bool(blocked)
+                    # The batch may have a new instance of a dead shard, for which the others must not wait long.
+                    hurried = bool(self._retrying) and pause == LINGER
+                    unserved = self._send(self._transport, batch, hurried)
+                    blocked |= unserved
+                    self._hand_over(unserved)
+                failed = False
                 if time.monotonic() > next_recovery:
                     next_recovery = time.monotonic() + MAX_PAUSE
                     with self._changed:
                         self._queue.recover(at_start=False)
             except Exception as error:  # the thread must outlive any response
-                self._report(error if isinstance(error, SpexError) else SpexError("INTERNAL", repr(error)))
+                self._report(_as_spex_error(error))
             self.report_errors()
             pause = min(2 * pause, MAX_PAUSE) if failed else LINGER
             if failed:
-                self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5))
+                self._rest(pause)
         self._transport.close()
+
+    def _hand_over(self, instances: set[str]) -> None:
+        if instances:
+            with self._changed:
+                self._retrying |= instances
+                self._has_retries.notify()
+
+    def _run_retries(self) -> None:
+        while not self.stopped.is_set():
+            with self._changed:
+                self._has_retries.wait_for(lambda: self._retrying, MAX_PAUSE)
+            transport = Transport(self._endpoints, self._transport.node + 1)
+            pause = 2 * LINGER
+            while self._retrying and self._rest(pause):
+                try:
+                    self._retry(transport)
+                except Exception as error:  # the thread must outlive any response
+                    with self._changed:
+                        self._queue.errors.append(_as_spex_error(error))
+                pause = min(2 * pause, MAX_PAUSE)
+            transport.close()
+
+    def _retry(self, transport: Transport) -> None:
+        """Try each step of the retry lane once, and return the instances that got through to the main lane."""
+        with self._changed:
+            instances = set(self._retrying)
+            entries = [entry for entry in self._queue.entries if entry.instance in instances]
+        blocked: set[str] = set()
+        for batch in self._batches(entries, blocked):
+            blocked |= self._send(transport, batch, hurried=False)
+            if any(entry.instance not in blocked for entry in batch):
+                self._transport.node = transport.node
+        if blocked:
+            transport.node += 1
+        with self._changed:
+            self._retrying -= instances - blocked
+            self.wake()
+
+    def _rest(self, pause: float) -> bool:
+        """Wait for about so many seconds. Return False if the client was closed."""
+        return not self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5))
 
     def _await_entries(self) -> list[Entry]:
         with self._changed:
-            self._idle = not self._queue.entries
+            self._idle = all(entry.instance in self._retrying for entry in list(self._queue.entries))
             self._changed.wait_for(lambda: not self._idle, MAX_PAUSE)
             self._changed.wait_for(lambda: self._urgent, LINGER)
             self._urgent = False
             self._queue.seal(only_if_due=True)
-            return list(self._queue.entries)
+            return [entry for entry in list(self._queue.entries) if entry.instance not in self._retrying]
 
     def _batches(self, entries: list[Entry], blocked: set[str]) -> Iterator[list[Entry]]:
         """Yield the steps of instances that are not blocked. Each count follows alone, so that it holds up no step."""
@@ -128,14 +185,16 @@ class Delivery:
             yield batch
         yield from ([entry] for entry in entries if not entry.instance)
 
-    def _send(self, batch: list[Entry], blocked: set[str]) -> None:
+    def _send(self, transport: Transport, batch: list[Entry], hurried: bool) -> set[str]:
+        """Return the instances whose steps must be sent again."""
         is_count = not batch[0].instance
         field = b"dropped" if is_count else b"transitions"
         brief = b"false" if any(entry.verdict for entry in batch) else b"true"
         body = b'{"brief":%b,"%b":[%b]}' % (brief, field, b",".join(entry.line for entry in batch))
-        results = self._transport.request("/v1/transitions:batch", body).get("results")
+        results = transport.request("/v1/transitions:batch", body, hurried).get("results")
         if results is None or len(results) != (0 if is_count else len(batch)):
             raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
+        blocked: set[str] = set()
         refused: set[str] = set()
         with self._changed:
             for entry, result in zip(batch, results or [{}], strict=True):
@@ -157,6 +216,11 @@ class Delivery:
                 for entry in [entry for entry in self._queue.entries if entry.instance in refused]:
                     self._queue.drop(entry, "Spex has refused an earlier step")
             self._changed.notify_all()
+        return blocked
+
+
+def _as_spex_error(error: Exception) -> SpexError:
+    return error if isinstance(error, SpexError) else SpexError("INTERNAL", repr(error))
 
 
 def _verdict_of(response: dict[str, Any]) -> Verdict:

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import secrets
 import ssl
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
@@ -13,6 +14,9 @@ from ._clock import timestamp
 from ._types import SpexError
 
 TIMEOUT = 5
+
+# The reasons for which another node may do better.
+UNSERVED = {"UNAVAILABLE", "NO_LEADER", "NOT_LEADER", "WRONG_TARGET", "GROUP_HALTED"}
 
 
 class Endpoints:
@@ -44,19 +48,37 @@ class Endpoints:
 class Transport:
     """Makes the requests of one thread to one node, and turns to the next node after a failure."""
 
-    def __init__(self, endpoints: Endpoints) -> None:
+    def __init__(self, endpoints: Endpoints, node: int | None = None) -> None:
+        # The index of the URL for the next request, modulo their number. Any thread may set it.
+        self.node = secrets.randbelow(len(endpoints.urls)) if node is None else node
         self._endpoints = endpoints
         self._connection: HTTPConnection | None = None
+        self._connected_to = endpoints.urls[0]
 
-    def request(self, path: str, body: bytes | None = None) -> dict[str, Any]:
-        """Make one attempt: a POST if there is a body, and else a GET."""
-        url, *others = self._endpoints.urls
+    def read(self, path: str) -> dict[str, Any]:
+        """Make a GET at one node after the other, until one serves it or all have failed."""
+        for _ in self._endpoints.urls[1:]:
+            try:
+                return self.request(path)
+            except SpexError as error:
+                if error.reason not in UNSERVED:
+                    raise
+        return self.request(path)
+
+    def request(self, path: str, body: bytes | None = None, hurried: bool = False) -> dict[str, Any]:
+        """Make one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second."""
+        patience = 1 if hurried else TIMEOUT - 1
+        node = self.node
+        url = self._endpoints.urls[node % len(self._endpoints.urls)]
+        if url != self._connected_to:
+            self.close()
+            self._connected_to = url
         try:
             if self._connection is None and url.scheme == "https":
                 self._connection = HTTPSConnection(url.netloc, timeout=TIMEOUT, context=self._endpoints.tls)
             elif self._connection is None:
                 self._connection = HTTPConnection(url.netloc, timeout=TIMEOUT)
-            self._connection.request("POST" if body else "GET", url.path + path, body, self._headers())
+            self._connection.request("POST" if body else "GET", url.path + path, body, self._headers(patience))
             response = self._connection.getresponse()
             content = response.read()
             if not content.startswith(b"{"):
@@ -68,14 +90,14 @@ class Transport:
         except (OSError, HTTPException, ValueError) as cause:
             error = SpexError("UNAVAILABLE", f"no answer from {url.geturl()}: {cause}")
         self.close()
-        self._endpoints.urls = [*others, url]
+        self.node = node + 1
         raise error
 
-    def _headers(self) -> dict[str, str]:
+    def _headers(self, patience: int) -> dict[str, str]:
         headers = {
             "Content-Type": "application/json",
             "Spex-Sent-At": timestamp(),
-            "Grpc-Timeout": f"{TIMEOUT - 1}S",  # so that the results of healthy shards arrive in time
+            "Grpc-Timeout": f"{patience}S",  # so that the results of healthy shards arrive in time
         }
         token = self._endpoints.token()
         if token:

@@ -3,19 +3,19 @@
 from contextlib import closing
 from urllib.parse import quote
 
-from ._transport import Endpoints, Transport
+from ._transport import Transport
 from ._types import SpexError
 
 # The fields of an instance that fail a test if they are set.
 FAULTS = ("broken_rules", "overdue_rules", "unchecked_rules", "timed_out", "held", "lost", "order_unknown")
 
 
-def faults_of(endpoints: Endpoints, namespace: str, id: str) -> list[str]:
-    """Say what is wrong with an instance, or was not checked."""
+def faults_of(transport: Transport, namespace: str, id: str) -> list[str]:
+    """Say what is wrong with an instance, or was not checked. Close the transport."""
     path = f"/v1/namespaces/{quote(namespace, safe='')}/instances/{quote(id, safe='')}"
     try:
-        with closing(Transport(endpoints)) as transport:
-            history = transport.request(f"{path}/history?newest_first=true")
+        with closing(transport):
+            history = transport.read(f"{path}/history?newest_first=true")
     except SpexError as error:
         return [error.message]
     instance = history["instance"]

@@ -25,6 +25,8 @@ def obey(options: dict[str, Any]) -> str:
             return spex.check(id, name, timeout=60, **options).conformance
         case "baggage":
             return spex.baggage(id, name)
+        case "waiting":
+            return str(spex.stats.waiting)
         case "verify":
             spex.verify(id)
             return "ok"

@@ -1,11 +1,12 @@
 import { performance } from "node:perf_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
 import type { Entry, Queue } from "./queue.js";
-import { errorOf, type Transport } from "./transport.js";
+import { errorOf, type Lane, type Transport } from "./transport.js";
 import { SpexError, type Verdict } from "./types.js";
 
 const LINGER_MS = 20;
 const MAX_PAUSE_MS = 1000;
+const BATCH_PATH = "/v1/transitions:batch";
 const BATCH_STEPS = 500;
 const BATCH_BYTES = 512 << 10;
 
@@ -26,8 +27,15 @@ const FINAL = new Set([
 type Response = Omit<Verdict, "uncheckedRules"> & { effect: string; unchecked_rules: string[] };
 type Result = { response?: Response; error?: { reason: string; message: string } };
 
-/** Sends a queue in the background, one batch at a time, so that the steps of an instance stay in order. */
+/**
+ * Sends a queue in two lanes, each with one batch at a time. An instance is in one lane, which keeps its order.
+ *
+ * An instance whose step must be repeated moves to the retry lane, which tries one node after the other. The main lane
+ * follows it to a node that takes such a step. So the client leaves a node that is cut off, but not for a dead shard.
+ */
 export class Delivery {
+  /** The instances of the retry lane, which runs as long as it has any. */
+  readonly #retrying = new Set<Entry["instance"]>();
   readonly #waiters = new Set<() => void>();
   #timer?: NodeJS.Timeout;
   #state: "idle" | "lingering" | "sending" | "pausing" = "idle";
@@ -79,7 +87,7 @@ export class Delivery {
     if (!this.#stopped) this.#timer = setTimeout(() => this.#round(), delayMs).unref();
   }
 
-  /** Tries each entry once, and schedules the next round. */
+  /** Tries each entry of the main lane once, and schedules the next round. */
   async #round(): Promise<void> {
     this.#state = "sending";
     this.queue.noteDropped();
@@ -87,24 +95,68 @@ export class Delivery {
     const blocked = new Set<Entry["instance"]>();
     let failed = true;
     try {
-      for (const batch of this.#batches(blocked)) await this.#send(batch, blocked);
-      failed = blocked.size > 0;
+      for (const batch of this.#batches(this.#mainEntries(), blocked)) {
+        // The batch may have a new instance of a dead shard, for which the others must not wait long.
+        const hurried = this.#retrying.size > 0 && this.#pause === LINGER_MS;
+        await this.#send(this.transport.main, batch, blocked, hurried);
+        this.#handOver(batch.filter((entry) => blocked.has(entry.instance)));
+      }
+      failed = false;
       if (performance.now() > this.#nextRecovery) {
         this.#nextRecovery = performance.now() + MAX_PAUSE_MS;
         this.queue.recover(false);
       }
     } catch (error) {
-      if (!this.#stopped) this.report(error instanceof SpexError ? error : new SpexError("INTERNAL", String(error)));
+      this.#fail(error);
     }
     this.#pause = failed ? Math.min(2 * this.#pause, MAX_PAUSE_MS) : LINGER_MS;
     if (failed) this.#schedule("pausing", this.#pause * (0.5 + Math.random()));
-    else if (this.queue.entries.size === 0) this.#schedule("idle", MAX_PAUSE_MS);
+    else if (this.#mainEntries().length === 0) this.#schedule("idle", MAX_PAUSE_MS);
     else this.#schedule("lingering", this.#waiters.size > 0 ? 0 : LINGER_MS);
   }
 
+  #mainEntries(): Entry[] {
+    return [...this.queue.entries].filter((entry) => !this.#retrying.has(entry.instance));
+  }
+
+  #handOver(entries: Entry[]): void {
+    const running = this.#retrying.size > 0;
+    for (const entry of entries) this.#retrying.add(entry.instance);
+    if (!running) this.#scheduleRetry({ node: this.transport.main.node + 1 }, 2 * LINGER_MS);
+  }
+
+  #scheduleRetry(lane: Lane, pauseMs: number): void {
+    if (this.#retrying.size > 0) setTimeout(() => this.#retry(lane, pauseMs), pauseMs * (0.5 + Math.random())).unref();
+  }
+
+  /** Tries each step of the retry lane once, and returns the instances that got through to the main lane. */
+  async #retry(lane: Lane, pauseMs: number): Promise<void> {
+    if (this.#stopped) return;
+    const instances = new Set(this.#retrying);
+    const entries = [...this.queue.entries].filter((entry) => instances.has(entry.instance));
+    const blocked = new Set<Entry["instance"]>();
+    try {
+      for (const batch of this.#batches(entries, blocked)) {
+        await this.#send(lane, batch, blocked, false);
+        if (batch.some((entry) => !blocked.has(entry.instance))) this.transport.main.node = lane.node;
+      }
+      if (blocked.size > 0) lane.node++;
+      for (const instance of instances) {
+        if (!blocked.has(instance)) this.#retrying.delete(instance);
+      }
+      this.wake();
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#scheduleRetry(lane, Math.min(2 * pauseMs, MAX_PAUSE_MS));
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#stopped) this.report(error instanceof SpexError ? error : new SpexError("INTERNAL", String(error)));
+  }
+
   /** Yields the steps of instances that are not blocked. Each count follows alone, so that it holds up no step. */
-  *#batches(blocked: Set<Entry["instance"]>): Generator<Entry[]> {
-    const entries = [...this.queue.entries];
+  *#batches(entries: Entry[], blocked: Set<Entry["instance"]>): Generator<Entry[]> {
     let batch: Entry[] = [];
     let bytes = 0;
     for (const entry of entries) {
@@ -120,11 +172,11 @@ export class Delivery {
     yield* entries.filter((entry) => !entry.instance).map((count) => [count]);
   }
 
-  async #send(batch: Entry[], blocked: Set<Entry["instance"]>): Promise<void> {
+  async #send(lane: Lane, batch: Entry[], blocked: Set<Entry["instance"]>, hurried: boolean): Promise<void> {
     const field = batch[0]?.instance ? "transitions" : "dropped";
     const brief = !batch.some((entry) => entry.settle);
     const body = `{"brief":${brief},"${field}":[${batch.map((entry) => entry.line).join(",")}]}`;
-    const { results } = await this.transport.request<{ results?: Result[] }>("/v1/transitions:batch", body);
+    const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, hurried);
     if (results?.length !== (field === "dropped" ? 0 : batch.length)) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }

@@ -1,3 +1,4 @@
+import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -7,8 +8,18 @@ import { type Options, SpexError } from "./types.js";
 
 const TIMEOUT_MS = 5000;
 
-/** Makes requests to one node, and turns to the next node after a failure. */
+/** The reasons for which another node may do better. */
+const UNSERVED = new Set(["UNAVAILABLE", "NO_LEADER", "NOT_LEADER", "WRONG_TARGET", "GROUP_HALTED"]);
+
+/** A series of requests, one at a time. */
+export interface Lane {
+  /** The index of the URL for the next request, modulo their number. */
+  node: number;
+}
+
+/** Makes the requests of a lane to one node, and turns to the next node after a failure. */
 export class Transport {
+  readonly main: Lane;
   readonly #urls: string[];
   readonly #token: () => string | undefined;
   readonly #plain = new http.Agent({ keepAlive: true });
@@ -18,6 +29,7 @@ export class Transport {
     const env = process.env;
     const urls = options.url || env.SPEX_URL || "http://127.0.0.1:7380";
     this.#urls = urls.split(",").map((url) => url.trim().replace(/\/$/, ""));
+    this.main = { node: randomInt(this.#urls.length) };
     this.#token = () => options.token || read(env.SPEX_TOKEN_FILE)?.trim() || env.SPEX_TOKEN;
     for (const url of this.#urls) {
       if (!/^https?:\/\//.test(url)) throw new TypeError(`the Spex URL "${url}" must begin with http:// or https://`);
@@ -36,27 +48,43 @@ export class Transport {
     });
   }
 
-  /** Makes one attempt: a POST if there is a body, and else a GET. It rejects only with a SpexError. */
-  async request<T>(path: string, body?: string): Promise<T> {
-    const url = this.#urls[0];
+  /** Makes a GET at one node after the other, until one serves it or all have failed. */
+  async read<T>(path: string): Promise<T> {
+    const lane = { ...this.main };
+    for (let left = this.#urls.length - 1; ; left--) {
+      try {
+        return await this.request<T>(lane, path);
+      } catch (error) {
+        if (left === 0 || !UNSERVED.has((error as SpexError).reason)) throw error;
+      }
+    }
+  }
+
+  /**
+   * Makes one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second.
+   * It rejects only with a SpexError.
+   */
+  async request<T>(lane: Lane, path: string, body?: string, hurried = false): Promise<T> {
+    const { node } = lane;
+    const url = this.#urls[node % this.#urls.length];
     try {
-      const response = await this.#send(url + path, body);
+      const response = await this.#send(url + path, hurried ? 1000 : TIMEOUT_MS - 1000, body);
       const content = await text(response);
       if (response.statusCode === 200) return JSON.parse(content);
       if (!content.startsWith("{")) throw new Error(`status ${response.statusCode}`);
       const status = JSON.parse(content);
       throw errorOf({ ...status, ...status.details?.[0] });
     } catch (error) {
-      this.#urls.push(...this.#urls.splice(0, 1));
+      lane.node = node + 1;
       throw error instanceof SpexError ? error : new SpexError("UNAVAILABLE", `no answer from ${url}: ${error}`);
     }
   }
 
-  #send(url: string, body?: string): Promise<http.IncomingMessage> {
+  #send(url: string, patienceMs: number, body?: string): Promise<http.IncomingMessage> {
     const headers: http.OutgoingHttpHeaders = {
       "Content-Type": "application/json",
       "Spex-Sent-At": timestamp(),
-      "Grpc-Timeout": `${TIMEOUT_MS - 1000}m`, // so that the results of healthy shards arrive in time
+      "Grpc-Timeout": `${patienceMs}m`, // so that the results of healthy shards arrive in time
     };
     const token = this.#token();
     if (token) headers.Authorization = `Bearer ${token}`;

@@ -12,7 +12,7 @@ interface History {
 export async function faultsOf(transport: Transport, namespace: string, id: string): Promise<string[]> {
   const path = `/v1/namespaces/${encodeURIComponent(namespace)}/instances/${encodeURIComponent(id)}`;
   try {
-    const { instance, steps } = await transport.request<History>(`${path}/history?newest_first=true`);
+    const { instance, steps } = await transport.read<History>(`${path}/history?newest_first=true`);
     const isSet = (value: unknown): boolean => Boolean(Array.isArray(value) ? value.length : value);
     const fields = FAULTS.filter((field) => isSet(instance[field]));
     if (instance.conformance !== "ok") fields.unshift("conformance");
