@@ -118,7 +118,7 @@ func table(t *testing.T, file string) string {
 		t.Fatal(err)
 	}
 	gaps, healed, what := map[string][]int64{}, map[string][]int64{}, map[string]string{}
-	for _, f := range faults {
+	for _, f := range append([]fault{isolateCaller}, faults...) {
 		what[f.name] = f.row()
 	}
 	seeds := map[uint64]bool{}

@@ -27,6 +27,8 @@ type arena struct {
 	// expect is the number of servers that form the cluster.
 	expect int
 	admin  *client.Client
+	// servesHTTP makes the nodes listen on httpPort.
+	servesHTTP bool
 	// revoked is nil until admitCallers has run.
 	revoked *drillkit.RevokedCaller
 }
@@ -35,6 +37,13 @@ type arena struct {
 func newArena(t *testing.T, n int, extra ...string) *arena {
 	t.Helper()
 	a := prepareArena(t, n, extra...)
+	a.form()
+	return a
+}
+
+// form starts the prepared nodes, and waits until all serve.
+func (a *arena) form() {
+	a.t.Helper()
 	for _, nd := range a.nodes {
 		a.address(nd)
 		a.start(nd)
@@ -43,7 +52,6 @@ func newArena(t *testing.T, n int, extra ...string) *arena {
 		a.awaitReady(nd, 60*time.Second)
 	}
 	a.admitCallers()
-	return a
 }
 
 // prepareArena prepares n nodes that will form a cluster.
@@ -106,6 +114,9 @@ func (a *arena) address(nd *node) {
 		// Far less than the instances of any test take, so that all faults meet checkpoints and reads from disk.
 		"--instance-cache", "512KiB")
 	nd.args = append(nd.args, a.secrets.Flags()...)
+	if a.servesHTTP {
+		nd.args = append(nd.args, "--http-listen", a.hosts[nd].at(httpPort))
+	}
 	nd.args = append(nd.args, a.extra...)
 	a.sendRevoked(nd)
 }

@@ -110,6 +110,8 @@ type round struct {
 	rng   *rand.Rand
 	probe *probes
 	load  *chaosLoad
+	// web is nil in a round without an HTTP client.
+	web *webCaller
 	// timers are instances whose deadlines pass during the faults.
 	timers *timers
 	// ready knows when the shards could report them.
@@ -165,13 +167,19 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	if *chaosSplits {
 		list[0].splits, list[2].splits, last.splits = 1, 1, 2
 	}
-	r.a = newArena(t, nodes, "--shards", fmt.Sprint(shards), "--replicas", fmt.Sprint(r.copies))
+	r.a = prepareArena(t, nodes, "--shards", fmt.Sprint(shards), "--replicas", fmt.Sprint(r.copies))
+	r.a.servesHTTP = true
+	r.a.form()
 	r.note("%d nodes and %d shards of %d replicas serve", nodes, shards, r.copies)
 	applyText(t, r.a.servers, chaosSpec)
 	r.probe = startProbes(r.a, "probe", shards)
 	r.load = startChaosLoad(r.a, seed)
 	r.timers = startTimers(r.a)
 	r.ready = watchReadiness(r.a, r.probe)
+	r.web = startWebCaller(r.a)
+	if r.web != nil && only == nil {
+		list = append(list, strike{fault: isolateCaller})
+	}
 	r.noteLeaders()
 	for _, s := range list {
 		r.strike(s)
@@ -217,7 +225,11 @@ func (r *round) strike(s strike) {
 		s.fault.name, r.instead = r.instead, ""
 	}
 	injected := time.Now()
+	r.web.report()
 	wait(s.hold)
+	if s.fault.frozen {
+		r.web.await(s.fault.name + " lasts")
+	}
 	if s.fault.quorumless {
 		r.probe.checkNoWrites(r.a.t, injected, fmt.Sprintf("seed %d: %s lasts", r.seed, s.fault.name))
 	}
@@ -225,6 +237,7 @@ func (r *round) strike(s strike) {
 	over := time.Now()
 	healed := r.probe.await(r.a.t, over, recovery, fmt.Sprintf("seed %d: %s has ended", r.seed, s.fault.name))
 	r.record(s, from, over.Sub(from), healed, false)
+	r.web.await(s.fault.name + " has ended")
 	if s.splits > 0 {
 		r.awaitShards()
 	}
@@ -240,11 +253,13 @@ func (r *round) freeze(s strike) {
 	from := time.Now()
 	r.note("%s, and it stays", s.fault.name)
 	heal := s.fault.inject(r, 0)
+	r.web.report()
 	went := r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: %s lasts", r.seed, s.fault.name))
 	// The shards must continue to serve, not only acknowledge one write.
 	wait(time.Second)
 	r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: %s lasts still", r.seed, s.fault.name))
 	r.record(s, from, time.Since(from), went, true)
+	r.web.await(s.fault.name + " lasts")
 	if s.splits > 0 {
 		r.askForShards(s.splits) // they wait for the minority, unless it has no replica of their shards
 	}
@@ -320,6 +335,7 @@ func (r *round) check() *drill.Verdict {
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
 	r.probe.check(ctx, t)
+	r.web.check(ctx)
 	v := r.load.check(t, 60*time.Second)
 	if r.walkers != nil {
 		r.walkers.check(t)
