@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/wire/majority"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -78,15 +80,11 @@ func hasExamined(resp any) bool {
 
 // mostRespond reports whether more than half of the members respond.
 func mostRespond(nodes []*spexv1.NodeStatus) bool {
-	lead := 0
+	view := majority.View{}
 	for _, n := range nodes {
-		if n.GetReachable() {
-			lead++
-		} else if n.GetState() != spexv1.NodeState_NODE_STATE_REMOVED {
-			lead--
-		}
+		view.Add(cmp.Or(n.GetName(), n.GetId()), n.GetReachable(), n.GetState() == spexv1.NodeState_NODE_STATE_REMOVED)
 	}
-	return lead > 0
+	return len(nodes) > 0 && !view.Lacks()
 }
 
 // shouldLeave tells a node that lacks shards because it is cut off from a node that lacks a dead shard, for which every other

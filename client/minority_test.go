@@ -74,7 +74,9 @@ func TestReadsPreferTheMajority(t *testing.T) {
 				for i, address := range addresses {
 					n := net.node(address)
 					n.cutOff = i < tc.cutOff
-					n.status = &spexv1.GetStatusResponse{NodeId: address, Nodes: []*spexv1.NodeStatus{{Reachable: true}, {Reachable: !n.cutOff}, {}}}
+					n.status = &spexv1.GetStatusResponse{NodeId: address, Nodes: []*spexv1.NodeStatus{
+						{Name: "a", Reachable: true}, {Name: "b", Reachable: !n.cutOff}, {Name: "c"},
+					}}
 					n.list = func(*spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
 						return &spexv1.ListInstancesResponse{Instances: []*spexv1.Instance{{Id: address}}, Failures: []*spexv1.ShardFailure{{Shard: 1}}}, nil
 					}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/internal/wire/connlimit"
 	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/transport/rpc"
 )
@@ -35,7 +36,8 @@ func (g *gate) check() error {
 
 // serveClients begins to answer clients.
 func (s *Server) serveClients() error {
-	s.task(func() { _ = s.api.Serve(rpc.LimitConnections(s.listener, s.log)) })
+	limited := s.admitClients(s.listener, connlimit.GRPC)
+	s.task(func() { _ = s.api.Serve(limited) })
 	s.servePlainAnswer()
 	s.serveMonitors()
 	if s.http == nil {

@@ -42,7 +42,10 @@ func (s *Server) notServing() string {
 	if !s.joined.Load() || s.Err() != nil || s.ctx.Err() != nil {
 		return cmp.Or(s.state(), "it is starting")
 	}
-	return cmp.Or(s.Node().CutOff(), s.Node().InMinority())
+	return apart(s.Node())
 }
+
+// apart returns how a node is out of touch with its cluster, or "".
+func apart(node *cluster.Node) string { return cmp.Or(node.CutOff(), node.InMinority()) }
 
 func (s *Server) setPhase(phase string) { s.phase.Store(&phase) }

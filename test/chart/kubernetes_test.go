@@ -43,7 +43,7 @@ func TestKubernetes(t *testing.T) {
 
 	t.Log("a changed setting restarts all pods, one after another")
 	before := k.pods()
-	k.upgrade("config: {stabilise: 2s}")
+	k.upgrade("config: {ready_needs_majority: true, stabilise: 2s}")
 	for name, uid := range k.pods() {
 		if before[name] == uid {
 			t.Errorf("%s did not restart", name)

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -95,7 +98,8 @@ func testALeaderHintComesInTime(t *testing.T) {
 	}
 }
 
-// Two of five nodes lose the others. They leave the load balancer, even if they lead a shard. Only the one with the option is not ready.
+// Two of five nodes lose the others. They leave the load balancer, even if they lead a shard. Only the one with the option is not ready,
+// and sends its clients away.
 func TestAMinorityLeavesTheLoadBalancer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := Start(t, Options{Nodes: 5, Shards: 2, Configure: func(node int, cfg *server.Config) {
@@ -110,8 +114,18 @@ func TestAMinorityLeavesTheLoadBalancer(t *testing.T) {
 				}
 			}
 		}
+		var conns []*grpc.ClientConn
+		for node := range 3 {
+			conns = append(conns, dialNode(t, c, node))
+			conns[node].Connect()
+		}
 		c.Partition([]int{0, 1}, []int{2, 3, 4})
-		time.Sleep(15 * time.Second)
+		time.Sleep(25 * time.Second)
+		for node, conn := range conns {
+			if connected := conn.GetState() == connectivity.Ready; connected != (node > 0) {
+				t.Errorf("the client of node %d is connected: %v", node, connected)
+			}
+		}
 		want("/servingz", 0, 1)
 		want("/readyz", 0)
 		c.Heal()

@@ -72,6 +72,8 @@ type view struct {
 	// cutFrom is a leader from which this node is cut off, and cutRounds for how many rounds in a row.
 	cutFrom   string
 	cutRounds int
+	// unledRounds counts the rounds in a row in which the node has heard no leader of the catalog.
+	unledRounds int
 }
 
 // next returns the view after a round. responses has an entry for each peer.
@@ -99,6 +101,9 @@ func (v *view) next(responses map[string]response, c catalog) *view {
 			p.relay = next.chooseRelay(id, v.peers[id].relay)
 			next.peers[id] = p
 		}
+	}
+	if c.leader == "" {
+		next.unledRounds = v.unledRounds + 1
 	}
 	next.cutFrom = next.lostLeader(c)
 	if next.cutFrom != "" {

@@ -199,7 +199,7 @@ func (w *Watch) InMinority() string {
 			reached++
 		}
 	}
-	if 2*reached >= nodes || w.node.CatalogLeader() != "" {
+	if 2*reached >= nodes || v.unledRounds < provenRounds {
 		return ""
 	}
 	return fmt.Sprintf("it reaches only %d of %d nodes, itself included: it is cut off, or the others are down", reached, nodes)

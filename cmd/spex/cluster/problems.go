@@ -18,8 +18,8 @@ func statusProblems(s StatusJSON) []string {
 		problems = append(problems, "the cluster waits for a restore, and refuses programs: run `spex restore BACKUP --tokens`, or `spex restore --start-empty`")
 	}
 	named := s.Nodes
-	s = s.withoutSharedNames()
 	minority := minorityProblem(s)
+	s = s.withoutSharedNames()
 	if minority != "" {
 		problems = append(problems, minority)
 	}

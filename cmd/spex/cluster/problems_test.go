@@ -137,3 +137,14 @@ func TestAMinorityAdvisesNoRemoval(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestReplacedNodesMakeNoMinority(t *testing.T) {
+	s := sixShards()
+	for _, n := range s.Nodes {
+		s.Nodes = append(s.Nodes, nodeJSON{ID: n.Name + "-lost", Name: n.Name})
+	}
+	got := strings.Join(statusProblems(s), "\n")
+	if strings.Contains(got, "only the view") || !strings.Contains(got, "spex cluster remove n1-lost") {
+		t.Error(got)
+	}
+}

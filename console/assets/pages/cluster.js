@@ -55,7 +55,9 @@ export function health(status) {
   const alarms = status.nodes.flatMap(n => n.alarms.map(a => `${n.name}: ${a}`));
   const line = `${count(status.nodes.length, 'node')}, ${count(status.shards.length, 'shard')}, ${survives(least)}`;
   const names = nodes => list(nodes.map(n => label(status, n)));
-  const reached = status.nodes.length - lost.length, silent = lost.filter(n => n.state !== 'NODE_STATE_REMOVED');
+  const reached = status.nodes.length - lost.length;
+  const replaced = node => status.nodes.some(n => n.reachable && n.name === node.name);
+  const silent = lost.filter(n => n.state !== 'NODE_STATE_REMOVED' && !replaced(n));
   if (silent.length && silent.length >= reached) {
     const title = leaderless.length ? `${count(leaderless.length, 'shard')} without a leader` : `No answer from ${names(silent)}`;
     const reason = leaderless[0]?.no_leader ? ` The reason: ${leaderless[0].no_leader}.` : '';

@@ -32,8 +32,10 @@ func (s Share) Limit() int { return min(int(filesys.OpenFiles())/int(s), Max) }
 // Listener closes each connection beyond its limit at once. The client then tries another node.
 type Listener struct {
 	net.Listener
-	limit  int64
-	open   atomic.Int64
+	limit int64
+	open  atomic.Int64
+	// conns has the open connections as keys.
+	conns  sync.Map
 	logger *slog.Logger
 	logged time.Time // only the goroutine that accepts uses it
 }
@@ -51,7 +53,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if l.open.Add(1) <= l.limit {
-			return &conn{Conn: c, open: &l.open}, nil
+			counted := &conn{Conn: c, of: l}
+			l.conns.Store(counted, nil)
+			return counted, nil
 		}
 		l.open.Add(-1)
 		if now := time.Now(); now.Sub(l.logged) > time.Minute {
@@ -76,15 +80,24 @@ func (l *Listener) Handler(next http.Handler) http.Handler {
 	})
 }
 
+// Disconnect closes all connections. The listener goes on accepting new ones.
+func (l *Listener) Disconnect() {
+	for c := range l.conns.Range {
+		_ = c.(*conn).Close()
+	}
+}
+
 type conn struct {
 	net.Conn
-	open *atomic.Int64
-	once sync.Once
+	of *Listener
 }
 
 // Close closes the connection and frees its place.
 func (c *conn) Close() error {
-	c.once.Do(func() { c.open.Add(-1) })
+	_, wasOpen := c.of.conns.LoadAndDelete(c)
+	if wasOpen {
+		c.of.open.Add(-1)
+	}
 	return c.Conn.Close()
 }
 

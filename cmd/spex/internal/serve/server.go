@@ -126,7 +126,7 @@ more. The exit status is 3 when the storage has failed: find out why before you 
 	f.StringVar(&o.peerAdvertise, "peer-advertise", "", "`host:port` at which other nodes reach --peer-listen, if it differs")
 	f.StringVar(&o.gossipAdvertise, "gossip-advertise", "", "`host:port` at which other nodes reach --gossip, if it differs")
 	f.StringVar(&o.gossip, "gossip", "127.0.0.1:7400", "`host:port` for gossip, over TCP and UDP")
-	f.BoolVar(&o.readyNeedsMajority, "ready-needs-majority", false, "report that the node is not ready while it is cut off from most nodes, or they are down")
+	f.BoolVar(&o.readyNeedsMajority, "ready-needs-majority", false, "while most nodes are out of reach, report that this one is not ready, and disconnect its clients")
 	cli.DurationVar(f, &o.stopDelay, "stop-delay", 0, "`time` for which a stopping server still accepts connections while it reports that it is not ready")
 	f.BoolVar(&o.awaitRestore, "await-restore", false, "keep a new cluster unavailable to programs until 'spex restore' has finished; give it to every server")
 	f.BoolVar(&o.holdUpgrades, "hold-upgrades", false, "allow the rollback of a rolling upgrade until 'spex cluster upgrade --finish'; give it to every server")

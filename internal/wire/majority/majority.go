@@ -1,0 +1,26 @@
+// Package majority says whether the node that gave a status reaches most of its cluster.
+package majority
+
+// View counts the servers of a status by their names. A server that has lost its disk leaves a silent node with its name behind,
+// and that node is not on the other side of a partition.
+type View map[string]bool
+
+// Add counts a node.
+func (v View) Add(name string, reachable, removed bool) {
+	if reachable || !removed {
+		v[name] = v[name] || reachable
+	}
+}
+
+// Reached returns how many of the servers respond.
+func (v View) Reached() (n int) {
+	for _, reachable := range v {
+		if reachable {
+			n++
+		}
+	}
+	return n
+}
+
+// Lacks reports whether at least half of the servers are silent.
+func (v View) Lacks() bool { return len(v) > 0 && 2*v.Reached() <= len(v) }
