@@ -21,6 +21,8 @@ type chosenVersion struct {
 	refused string
 	// watermarks are those of the specification, for the steps of spex ingest.
 	watermarks []*statev1.Watermark
+	// mayLackSource is set if the watermarks may be old. Then a record waits, and the timers decide.
+	mayLackSource bool
 }
 
 // wantedVersion is a specification as a step names it, and whether the step may begin an instance.
@@ -38,6 +40,7 @@ type chosenVersions map[wantedVersion]chosenVersion
 
 // chooseVersions finds the versions of the specifications that steps name, and installs those that new instances need.
 func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chosen chosenVersions, err error) {
+	trusted := r.renewWatermarks(ctx, steps)
 	current := false // the replica of the catalog has all that was written before the request
 	for _, s := range steps {
 		if s.Request.GetSpec() == "" {
@@ -67,6 +70,7 @@ func (r *replica) chooseVersions(ctx context.Context, steps []*batch.Step) (chos
 		if s.Request.GetReading() != nil {
 			v.watermarks = r.node.catalog.machine.Watermarks(wanted.key.Namespace, wanted.key.Name)
 		}
+		v.mayLackSource = !trusted
 		if chosen == nil {
 			chosen = chosenVersions{}
 		}
@@ -104,7 +108,8 @@ func (r *replica) prepareVersion(ctx context.Context, key fsm.SpecKey) error {
 func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest, level uint32, chosen chosenVersions) {
 	wanted := versionWantedBy(req)
 	v := chosen[wanted]
-	o.SourceBehind = level >= feature.AwaitSources && otherSourceIsBehind(req, v.watermarks)
+	unsure := v.mayLackSource && mayAwaitSource(req)
+	o.SourceBehind = level >= feature.AwaitSources && (unsure || otherSourceIsBehind(req, v.watermarks))
 	if o.Refused = v.refused; wanted.begins {
 		o.SpecVersion, o.NoMemory = v.version, r.group.NoMemory()
 	}

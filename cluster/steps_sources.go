@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/internal/node/batch"
@@ -13,8 +15,7 @@ import (
 // otherSourceIsBehind reports whether a step of spex ingest may be skipped for want of its instance, while another source of its
 // specification has not read as far as the step. See statev1.Observation.SourceBehind.
 func otherSourceIsBehind(r *spexv1.TransitionRequest, watermarks []*statev1.Watermark) bool {
-	maySkip := (r.GetAdopt() || r.GetSkipUnknown()) && !r.GetForget()
-	if r.GetReading() == nil || !maySkip || len(r.GetAfter()) > 0 {
+	if !mayAwaitSource(r) {
 		return false
 	}
 	own, _, _ := strings.Cut(r.GetPosition().GetSource(), "/")
@@ -25,4 +26,22 @@ func otherSourceIsBehind(r *spexv1.TransitionRequest, watermarks []*statev1.Wate
 		}
 	}
 	return false
+}
+
+// mayAwaitSource reports whether the watermarks decide about a step if its instance is unknown.
+func mayAwaitSource(r *spexv1.TransitionRequest) bool {
+	maySkip := (r.GetAdopt() || r.GetSkipUnknown()) && !r.GetForget()
+	return r.GetReading() != nil && maySkip && len(r.GetAfter()) == 0
+}
+
+// renewWatermarks brings this node's watermarks up to date if steps depend on them. It reports whether they can be trusted.
+func (r *replica) renewWatermarks(ctx context.Context, steps []*batch.Step) bool {
+	needed := slices.ContainsFunc(steps, func(s *batch.Step) bool { return mayAwaitSource(s.Request) })
+	if !needed || r.node.catalog.lease.Current() {
+		return true
+	}
+	// Steps go on while the catalog has no leader, so the wait must leave them time.
+	ctx, cancel := context.WithTimeout(ctx, spreadPatience)
+	defer cancel()
+	return r.node.catalog.lease.CatchUp(ctx) == nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -98,12 +97,11 @@ func (t *Timers) Run(ctx context.Context) {
 	}
 }
 
-// dueBehindWatermarks is Due, but lists no timeout and no prune by watermarks that may be old.
+// dueBehindWatermarks is Due, but lists nothing by watermarks that may be old. A held step, too, may wait for a source.
 func (t *Timers) dueBehindWatermarks(ctx context.Context, now time.Time) (due []fsm.Due, next time.Time) {
 	current := t.Watermarks == nil || t.Watermarks.Current()
 	due, next = t.Due(now, timerBatch)
-	needsWatermarks := func(d fsm.Due) bool { return !d.Held }
-	if current || !slices.ContainsFunc(due, needsWatermarks) {
+	if current || len(due) == 0 {
 		return due, next
 	}
 	err := t.Watermarks.CatchUp(ctx)
@@ -113,7 +111,7 @@ func (t *Timers) dueBehindWatermarks(ctx context.Context, now time.Time) (due []
 	if ctx.Err() == nil {
 		t.Failed(fmt.Errorf("read the watermarks from the catalog: %w", err))
 	}
-	return slices.DeleteFunc(due, needsWatermarks), time.Time{}
+	return nil, time.Time{}
 }
 
 // ProposeDue proposes all that is due and returns how long to sleep after it.
