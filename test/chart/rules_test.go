@@ -210,6 +210,12 @@ func TestDashboard(t *testing.T) {
 			queries = append(queries, map[string]string{"record": fmt.Sprint("q", len(queries)), "expr": strings.ReplaceAll(q.Expr, "$__rate_interval", "1m")})
 		}
 	}
+	for _, metric := range []string{"spex_deviations_failing", "spex_blind_spots"} {
+		shows := func(q map[string]string) bool { return strings.Contains(q["expr"], "max_over_time("+metric+"{") }
+		if !slices.ContainsFunc(queries, shows) {
+			t.Errorf("no panel shows %s across a failover", metric)
+		}
+	}
 	if len(queries) < 20 {
 		t.Errorf("only %d queries", len(queries))
 	}

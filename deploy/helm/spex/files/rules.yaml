@@ -3,6 +3,9 @@
 #
 # The labels cluster, job and namespace of the targets tell clusters apart; one of them is enough. If the targets have a
 # namespace, Prometheus calls that of a specification exported_namespace.
+#
+# A metric that only a leader reports is absent during a failover, and the new leader's first count may lack a shard. So the rules
+# read such a metric over two minutes: an alert neither ends nor begins anew, and it ends two minutes after its cause.
 groups:
   - name: spex
     rules:
@@ -106,8 +109,8 @@ groups:
           summary: "Spex: calls have been refused with {{ $labels.code }} for 15 minutes"
       - alert: SpexVerdictsWait
         expr: |
-          sum by (cluster, job, namespace) (spex_steps_awaiting_verdict) > 100
-            and deriv(sum by (cluster, job, namespace) (spex_steps_awaiting_verdict)[15m:1m]) > 0
+          sum by (cluster, job, namespace) (max by (cluster, job, namespace, group) (last_over_time(spex_steps_awaiting_verdict[2m]))) > 100
+            and deriv(sum by (cluster, job, namespace) (max by (cluster, job, namespace, group) (last_over_time(spex_steps_awaiting_verdict[2m])))[15m:1m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -126,8 +129,8 @@ groups:
           summary: "Spex: the time in the Raft log is {{ $value | humanizeDuration }} ahead of the clocks, so no deadline passes and writes may fail"
       - alert: SpexReplicaAway
         expr: |
-          count by (cluster, job, namespace, group) (spex_group_has_leader == 1)
-            < max by (cluster, job, namespace, group) (spex_group_voters)
+          count by (cluster, job, namespace, group) (max_over_time(spex_group_has_leader[2m]) == 1)
+            < max by (cluster, job, namespace, group) (max_over_time(spex_group_voters[2m]))
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -147,7 +150,7 @@ groups:
           summary: "Spex: the token {{ $labels.token }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
           command: spex token list
       - alert: SpexNotificationsWait
-        expr: spex_notifications_delay_seconds > 900
+        expr: max_over_time(spex_notifications_delay_seconds[2m]) > 900
         labels: {severity: warning}
         annotations:
           summary: "Spex: messages about deviations and timeouts do not reach their receiver from {{ $labels.instance }}"
@@ -167,32 +170,40 @@ groups:
         annotations:
           summary: "Spex: the cluster has instances, and has never had a complete backup"
       - alert: SpexDeviations
-        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations) > 0
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations[2m])) > 0
         labels: {severity: info}
         annotations:
           summary: "Spex: {{ $labels.specification }} deviates in {{ $value }} ways that nobody has reviewed"
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --spec {{ $labels.specification }}"
       - alert: SpexDeviationsOpen
         # It counts only findings that have settled, and ends when each deviation is marked as known or fixed.
-        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing) > 0
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_failing[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Spex: {{ $labels.specification }} has {{ $value }} deviations that are open or back"
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --unreviewed"
+      - alert: SpexNotChecked
+        # The lines under NOT CHECKED, but for those under "wait", which a busy cluster always has.
+        expr: max by (cluster, job, namespace, exported_namespace, specification, kind) (max_over_time(spex_blind_spots{kind!~"held|pending|due|unsettled"}[2m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: not everything{{ with $labels.specification }} of {{ . }}{{ end }} was checked: {{ $labels.kind }}"
+          command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }}"
       - alert: SpexDeviationBack
-        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations_by_state{state="back"}) > 0
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_by_state{state="back"}[2m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Spex: a deviation of {{ $labels.specification }} has happened again after it was fixed"
       - alert: SpexListIncomplete
-        expr: max by (cluster, job, namespace, exported_namespace) (spex_blind_spots{kind=~"shard|truncated|catalog"}) > 0
+        expr: max by (cluster, job, namespace, exported_namespace) (max_over_time(spex_blind_spots{kind=~"shard|truncated|catalog"}[2m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"
       - alert: SpexSourceBehind
-        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_blind_spots{kind="source_behind"}) > 0
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_blind_spots{kind="source_behind"}[2m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -206,7 +217,7 @@ groups:
             and sum by (cluster, job, namespace, exported_namespace, specification) (
               increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m) or -increase(spex_steps_withdrawn_total[1d] offset 30m)) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification) spex_steps_total
-            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state)
+            unless on (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_failing[2m]) unless on (cluster, job, namespace, exported_namespace, specification) max_over_time(spex_deviations_by_state[2m]))
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -217,7 +228,7 @@ groups:
           sum by (cluster, job, namespace, exported_namespace, specification, rule) (
               increase(spex_rule_results_total{result="broken"}[1h]) or -increase(spex_rule_results_total{result="withdrawn"}[1h])) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
-            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state{kind="rule_broken", state!="fixed"})
+            unless on (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_failing[2m]) unless on (cluster, job, namespace, exported_namespace, specification) max_over_time(spex_deviations_by_state{kind="rule_broken", state!="fixed"}[2m]))
         labels: {severity: warning}
         annotations:
           summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} was broken"
@@ -227,7 +238,7 @@ groups:
           sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="overdue"}[1h]))
             - sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="withdrawn"}[1h])) > 0.5
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
-            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_deviations_by_state{kind="rule_overdue"})
+            unless on (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_failing[2m]) unless on (cluster, job, namespace, exported_namespace, specification) max_over_time(spex_deviations_by_state{kind="rule_overdue"}[2m]))
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -236,7 +247,7 @@ groups:
         expr: |
           sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="unchecked"}[1h])) > 0
             and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
-            unless on (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing unless on (cluster, job, namespace, exported_namespace, specification) spex_blind_spots{kind="rule_unchecked"})
+            unless on (cluster, job, namespace, exported_namespace, specification) (max_over_time(spex_deviations_failing[2m]) unless on (cluster, job, namespace, exported_namespace, specification) max_over_time(spex_blind_spots{kind="rule_unchecked"}[2m]))
         labels: {severity: info}
         annotations:
           summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} could not be checked"

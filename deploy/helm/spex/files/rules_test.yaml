@@ -220,3 +220,45 @@ tests:
       - {eval_time: 36m, alertname: SpexSourceBehind, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: a source of order is behind or stopped, so its deadlines are not checked"}}]}
       - {eval_time: 30m, alertname: SpexListIncomplete, exp_alerts: []}
       - {eval_time: 36m, alertname: SpexListIncomplete, exp_alerts: [{exp_labels: {severity: warning, namespace: shop}, exp_annotations: {summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"}}]}
+  # The catalog has no leader in the minutes 3 and 18. A shard is dead all the time. Everything is marked in minute 25.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_deviations_failing{instance="n1", namespace="shop", specification="order"}', values: "1x2 stale _x15 1x5 0x9"}
+      - {series: 'spex_deviations_failing{instance="n2", namespace="shop", specification="order"}', values: "_x4 1x13 stale"}
+      - {series: 'spex_blind_spots{instance="n1", namespace="shop", specification="order", kind="refused"}', values: "1x2 stale _x15 1x5 stale"}
+      - {series: 'spex_blind_spots{instance="n2", namespace="shop", specification="order", kind="refused"}', values: "_x4 1x13 stale"}
+      - {series: 'spex_blind_spots{instance="n1", namespace="shop", kind="shard"}', values: "1x2 stale _x15 1x5 1x9"}
+      - {series: 'spex_blind_spots{instance="n2", namespace="shop", kind="shard"}', values: "_x4 1x13 stale"}
+      - {series: 'spex_deviations_by_state{instance="n1", namespace="shop", specification="order", kind="step", state="back"}', values: "1x2 stale _x15 1x5 stale"}
+      - {series: 'spex_deviations_by_state{instance="n2", namespace="shop", specification="order", kind="step", state="back"}', values: "_x4 1x13 stale"}
+      - {series: 'spex_blind_spots{instance="n2", namespace="shop", specification="order", kind="unsettled"}', values: "1x30"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: SpexDeviationsOpen, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has 1 deviations that are open or back", command: "spex deviations --namespace shop --unreviewed"}}]}
+      - {eval_time: 18m, alertname: SpexDeviationsOpen, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has 1 deviations that are open or back", command: "spex deviations --namespace shop --unreviewed"}}]}
+      - {eval_time: 19m, alertname: SpexDeviationsOpen, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has 1 deviations that are open or back", command: "spex deviations --namespace shop --unreviewed"}}]}
+      - {eval_time: 27m, alertname: SpexDeviationsOpen, exp_alerts: []}
+      - {eval_time: 14m, alertname: SpexNotChecked, exp_alerts: []}
+      - {eval_time: 18m, alertname: SpexNotChecked, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order, kind: refused}, exp_annotations: {summary: "Spex: not everything of order was checked: refused", command: "spex deviations --namespace shop"}}, {exp_labels: {severity: warning, namespace: shop, kind: shard}, exp_annotations: {summary: "Spex: not everything was checked: shard", command: "spex deviations --namespace shop"}}]}
+      - {eval_time: 19m, alertname: SpexNotChecked, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order, kind: refused}, exp_annotations: {summary: "Spex: not everything of order was checked: refused", command: "spex deviations --namespace shop"}}, {exp_labels: {severity: warning, namespace: shop, kind: shard}, exp_annotations: {summary: "Spex: not everything was checked: shard", command: "spex deviations --namespace shop"}}]}
+      - {eval_time: 27m, alertname: SpexNotChecked, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, kind: shard}, exp_annotations: {summary: "Spex: not everything was checked: shard", command: "spex deviations --namespace shop"}}]}
+      - {eval_time: 18m, alertname: SpexDeviationBack, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: a deviation of order has happened again after it was fixed"}}]}
+      - {eval_time: 27m, alertname: SpexDeviationBack, exp_alerts: []}
+      - {eval_time: 18m, alertname: SpexListIncomplete, exp_alerts: [{exp_labels: {severity: warning, namespace: shop}, exp_annotations: {summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"}}]}
+  # All leaders change in minute 10, while a broken rule has not settled, a replica is away, and verdicts and messages wait.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_deviations_failing{instance="n1", namespace="shop", specification="order"}', values: "0x9 stale"}
+      - {series: 'spex_deviations_failing{instance="n2", namespace="shop", specification="order"}', values: "_x11 0x9"}
+      - {series: 'spex_group_voters{instance="n1", group="1"}', values: "3x9 stale"}
+      - {series: 'spex_group_voters{instance="n2", group="1"}', values: "_x11 3x9"}
+      - {series: 'spex_steps_awaiting_verdict{instance="n1", group="1"}', values: "200+10x9 stale"}
+      - {series: 'spex_steps_awaiting_verdict{instance="n2", group="1"}', values: "_x11 310+10x9"}
+      - {series: 'spex_group_has_leader{instance="n1", group="1"}', values: "1x9 0 1x9"}
+      - {series: 'spex_group_has_leader{instance="n2", group="1"}', values: "1x9 0 1x9"}
+      - {series: 'spex_notifications_delay_seconds{instance="n1"}', values: "1000x9 stale"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="covered", result="broken"}', values: "0x8 1x11"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: SpexRulesBroken, exp_alerts: []}
+      - {eval_time: 10m, alertname: SpexNotificationsWait, exp_alerts: [{exp_labels: {severity: warning, instance: n1}, exp_annotations: {summary: "Spex: messages about deviations and timeouts do not reach their receiver from n1"}}]}
+      - {eval_time: 18m, alertname: SpexReplicaAway, exp_alerts: [{exp_labels: {severity: warning, group: "1"}, exp_annotations: {summary: "Spex: only 2 replicas of group 1 are there, so it survives fewer failures"}}]}
+      - {eval_time: 18m, alertname: SpexVerdictsWait, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: 380 steps wait for their verdicts, and they become more"}}]}
