@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -162,6 +163,10 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 			outcome = ledger.Repeated
 		}
 	}
+	place, placed := a.placeHash(c, outcome)
+	if placed && s.ledger.Awaits(place) {
+		outcome, placed = ledger.Repeated, false
+	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
 		a.sum(outcomeClass{key.Namespace, rec.spec.Name, from, outcome})
 		return
@@ -172,9 +177,12 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
 			k = s.ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
 		}
-		if mayComeAgain(outcome) {
+		switch {
+		case placed:
+			s.ledger.Await(k, ledger.Awaited{Hash: place, At: s.now}, example)
+		case mayComeAgain(outcome):
 			s.ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.now}, example)
-		} else {
+		default:
 			s.ledger.Count(k, 1, s.now, example)
 		}
 	}
@@ -199,6 +207,19 @@ func mayComeAgain(o ledger.Outcome) bool { return o.IsRefusal() || o == ledger.N
 func eventHash(c *statev1.Step) uint64 {
 	what := cmp.Or(c.GetAction(), c.GetToState())
 	return requests.HashOf(requests.Step, c.GetKey().GetNamespace(), c.GetKey().GetId(), what, c.GetData(), strconv.FormatInt(c.GetEventTime(), 36))
+}
+
+// placeHash stands for a record that may be of an erased instance. It has no more of the identifier than an erasure leaves. So ok
+// is false for a position that other instances may have too, and for all other outcomes.
+func (a *accountant) placeHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
+	o := c.GetObservation()
+	at := o.GetPosition()
+	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.level < feature.ErasedOnce {
+		return 0, false
+	}
+	key := KeyOf(c.GetKey())
+	place := fmt.Sprintf("%s %d %d %d %d", at.GetSource(), at.GetMajor(), at.GetMinor(), groupOf(key), c.GetEventTime())
+	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", place), true
 }
 
 // belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.

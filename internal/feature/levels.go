@@ -159,6 +159,8 @@ const (
 	OldClocks = 11
 	// HeldCounted: a held step that an erasure or a second reading removes has an outcome, and that reading removes only its own.
 	HeldCounted = 11
+	// ErasedOnce: a record that may be of an erased instance counts once, however often it is read.
+	ErasedOnce = 11
 	// HeldAnew: a second restore does not add the outage before the first one to the hold of a step.
 	HeldAnew = 11
 	// LoneMissed: a missed step that is all that its record stores has a place of its own among late steps.
