@@ -70,6 +70,8 @@ type entry struct {
 	fate                   fate
 	spec, instance, detail string
 	input                  uint64
+	// of identifies the record of an unchecked entry.
+	of fingerprint
 }
 
 var unaccountedEntry = entry{detail: "spex ingest has dropped a record without a reason. That is a fault of Spex: please report it."}
@@ -92,6 +94,9 @@ type books struct {
 	// cleared is SourceRecords.ReadAgain, and clearedAt the number of its last change.
 	cleared   []uint64
 	clearedAt int64
+	// listed has the entries that earlier runs have told Spex of, and fresh the first maxListed others. Without a memo, listed is nil.
+	listed map[fingerprint]bool
+	fresh  []fingerprint
 }
 
 type line struct {
@@ -149,6 +154,15 @@ func (b *books) addLocked(e entry, n int64) {
 	if reason == "" {
 		return
 	}
+	if b.listed != nil && e.of != 0 {
+		f := e.of.with(reason, e.spec)
+		if b.listed[f] {
+			return
+		}
+		if len(b.fresh) < maxListed {
+			b.fresh = append(b.fresh, f)
+		}
+	}
 	l := b.lineLocked(lineKey{e.spec, reason, e.input})
 	l.count += uint64(n)
 	l.detail, l.instance = e.detail, strings.Clone(e.instance) // an id shares the memory of its record
@@ -172,6 +186,26 @@ func (b *books) lineLocked(k lineKey) *line {
 	}
 	b.lines[k] = &line{}
 	return b.lines[k]
+}
+
+// recall takes the entries that Spex has from earlier runs. They count only in the totals of this run.
+func (b *books) recall(earlier []fingerprint) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.listed, b.fresh = make(map[fingerprint]bool, len(earlier)), nil
+	for _, f := range earlier {
+		b.listed[f] = true
+	}
+}
+
+// listedBy returns the entries that this run has added to the list, or nil unless Spex has accepted all changes.
+func (b *books) listedBy(accepted int64) []fingerprint {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if accepted != b.changes.Load() {
+		return nil
+	}
+	return slices.Clone(b.fresh)
 }
 
 // clear notes inputs in which nothing that earlier runs have counted is in doubt any more.

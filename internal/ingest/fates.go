@@ -46,9 +46,14 @@ func (p *Pipeline) countRecord(r *source.Record, steps int, failure error) {
 	case outcome.Ignored:
 		e = entry{fate: unmatched, spec: p.Mapping.SpecOf(r.Table)}
 	}
+	if e.fate != passed && e.fate != unmatched {
+		e.of = fingerprintOf(r)
+	}
 	p.books.close(e)
 	if n := p.mapper.Misread(); n > p.misread {
-		p.books.add(p.entryOf(misread, r, detailMisread), n-p.misread)
+		amounts := p.entryOf(misread, r, detailMisread)
+		amounts.of = fingerprintOf(r).with("misread", n)
+		p.books.add(amounts, n-p.misread)
 		p.misread = n
 	}
 }
@@ -98,13 +103,17 @@ func (p *Pipeline) countEditLocked(it *item, r *spexv1.StepResponse) {
 		}
 	}
 	if d != nil {
-		p.books.add(p.doubtLocked(d, it.place.String()+", instance "+it.step.Id, inputOf(p.Mapping, it.place, it.at)), 1)
+		e := p.doubtLocked(d, it.place.String()+", instance "+it.step.Id, inputOf(p.Mapping, it.place, it.at))
+		e.of = it.fingerprint()
+		p.books.add(e, 1)
 	}
 }
 
 // countStep counts a step that no shard counts in that way.
 func (p *Pipeline) countStep(f fate, it *item, detail string) {
-	p.books.add(entry{fate: f, spec: it.step.Spec, instance: it.step.Id, input: inputOf(p.Mapping, it.place, it.at), detail: detail}, 1)
+	e := entry{fate: f, spec: it.step.Spec, instance: it.step.Id, input: inputOf(p.Mapping, it.place, it.at), detail: detail}
+	e.of = it.fingerprint().with(p.Mapping.Checksum) // another mapping makes other steps
+	p.books.add(e, 1)
 }
 
 // countRefusal counts a step that Spex has refused for good.

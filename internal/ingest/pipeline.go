@@ -5,7 +5,8 @@
 //
 // Each record is counted when the source hands it over, and gets one fate: it is passed on as steps, ignored on purpose, or unchecked.
 // A record that has none when the call of the source ends is unaccounted, which is unchecked too. The counts go with the watermark, and
-// the source confirms no unchecked record before Spex has its count. A record that is read again counts again.
+// the source confirms no unchecked record before Spex has its count. A record that is read again counts again,
+// unless an earlier run has left its fingerprint in a memo.
 //
 // # Watermarks and memos
 //
@@ -106,6 +107,8 @@ type Pipeline struct {
 	// recognised is when the cluster was last found to be that.
 	recognised atomic.Pointer[time.Time]
 	keepsMemos atomic.Bool
+	// keepsAccounts is set if the cluster took the counts of the books when the run began.
+	keepsAccounts bool
 	// opened counts the news of gaps.
 	opened    atomic.Int64
 	skipped   skipped
@@ -138,9 +141,9 @@ type Pipeline struct {
 	reported bool
 	stall    stall
 	// waits has, for each lane, for the start and for the memo, why it waits for Spex.
-	waits [memoLane + 1]string
+	waits [memoLane + 1]obstacle
 	// said has when each reason to wait was last logged, in the present outage.
-	said map[typesv1.Reason]time.Time
+	said map[obstacleKind]time.Time
 	// noted has the warnings of dropped.go that are in the log.
 	noted map[string]bool
 	// unlogged counts the bad records since the last one in the log.
@@ -154,7 +157,7 @@ func New(o Options) (*Pipeline, error) {
 	}
 	p := &Pipeline{
 		Options: o, queue: newQueue(), mapper: o.Mapping.NewMapper(), badLog: rate.NewLimiter(rate.Every(badEvery), badBurst),
-		counts: Counts{Conformance: map[string]int64{}}, said: map[typesv1.Reason]time.Time{}, warned: map[string]bool{},
+		counts: Counts{Conformance: map[string]int64{}}, said: map[obstacleKind]time.Time{}, warned: map[string]bool{},
 		noted: map[string]bool{}, readings: readings{mapping: o.Mapping, spans: map[string]span{}, owed: map[string]debt{}},
 	}
 	var seeds []uint32
@@ -206,7 +209,7 @@ func (p *Pipeline) Run(ctx context.Context) error {
 		resyncer.Resync()
 		dropped := p.Counts().Waiting
 		p.queue = newQueue()
-		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [memoLane + 1]string{} })
+		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [memoLane + 1]obstacle{} })
 	}
 }
 
@@ -242,6 +245,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 			running.Go(func() { p.send(p.failed, i) })
 		}
 	}
+	listed := p.recallListed(reading)
 	mark := newWatermark(p)
 	p.mark = mark
 	var marking sync.WaitGroup
@@ -274,6 +278,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 		p.noteReadUntil(time.Now())
 	}
 	ended := mark.end(context.WithoutCancel(ctx), stored && !p.MoreFollows, err)
+	if listed != nil {
+		listed.keep(context.WithoutCancel(ctx))
+	}
 	p.warnOfUnused()
 	switch cause := context.Cause(p.failed); {
 	case cause == errOtherCluster:
@@ -283,9 +290,18 @@ func (p *Pipeline) run(ctx context.Context) error {
 	case cause != nil && cause != errGaveUp:
 		return cause
 	case flushed != nil:
-		return fmt.Errorf("stopped with %d steps that may not be stored. They are not confirmed to the source, and count once when they are read again", p.Counts().Waiting)
+		return unstored(p.Counts())
 	}
 	return ended
+}
+
+// unstored returns the error of a run that has stopped before Spex had all its steps.
+func unstored(c Counts) error {
+	while := ""
+	if c.WaitsForShard != 0 {
+		while = fmt.Sprintf(", while waiting for shard %d", c.WaitsForShard)
+	}
+	return fmt.Errorf("stopped with %d steps that may not be stored%s. They are not confirmed to the source, and count once when they are read again", c.Waiting, while)
 }
 
 var errGaveUp = errors.New("the run has stopped")

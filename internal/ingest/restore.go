@@ -70,6 +70,7 @@ func (d *destination) wentBack() int64 { return max(d.restoredTo, d.recovered) }
 // meet makes a cluster that of the run.
 func (p *Pipeline) meet(v *spexv1.GetVersionResponse) {
 	p.destination = destination{v.GetClusterId(), p.Namespace, v.GetRestoredTo(), v.GetRecovered(), p.readings.again}
+	p.keepsAccounts = v.GetClusterFeatureLevel() >= feature.Accounts
 	p.readings.shared.Store(nil)
 	p.follow(v, time.Now())
 }

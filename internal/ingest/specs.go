@@ -33,6 +33,8 @@ type specs struct {
 	// known has what was declared last, and said what is in the log.
 	known map[string]*typesv1.Specification
 	said  map[string]bool
+	// versions has the newest version of each specification that the last fetch could read.
+	versions map[string]uint64
 	// due is when to ask again. It is zero if the mapping has no use for types.
 	due time.Time
 }
@@ -54,8 +56,12 @@ func (s *specs) warn(text string) {
 // fetch gets the newest version of each specification. One that fails stays as it was.
 func (s *specs) fetch(ctx context.Context) (failure error) {
 	began := time.Now()
+	s.versions = map[string]uint64{}
 	for _, name := range s.mapping.Specs() {
-		def, _, err := s.cluster.GetSpecification(ctx, name, 0)
+		def, version, err := s.cluster.GetSpecification(ctx, name, 0)
+		if err == nil {
+			s.versions[name] = version
+		}
 		switch {
 		case errors.Is(err, client.ErrPermissionDenied):
 			s.warn(fmt.Sprintf("the token may not read the specification %s, so the mapping is not compared with it, and values are not "+

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -54,6 +55,33 @@ type Counts struct {
 	Source source.Status
 	// WaitsFor is why steps cannot be stored at present, or "".
 	WaitsFor string
+	// WaitsForShard is the shard that WaitsFor names, or 0.
+	WaitsForShard uint32
+}
+
+// An obstacle is why a lane waits for Spex. The zero value is none.
+type obstacle struct {
+	obstacleKind
+	text string
+}
+
+// obstacleKind tells apart the obstacles that get their own lines in the log. shard is 0 unless one shard is the cause.
+type obstacleKind struct {
+	reason typesv1.Reason
+	shard  uint32
+}
+
+func (p *Pipeline) obstacleOf(err error) obstacle {
+	o := obstacle{text: p.Describe(err)}
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return o
+	}
+	o.reason = e.Reason
+	if e.Shard != 0 && e.Temporary() {
+		o.shard, o.text = e.Shard, fmt.Sprintf("shard %d: %s", e.Shard, o.text)
+	}
+	return o
 }
 
 // Deviations returns how many steps were forbidden, or could not be judged.
@@ -77,7 +105,9 @@ func (p *Pipeline) Counts() Counts {
 	defer p.mu.Unlock()
 	c := p.counts
 	p.books.fill(&c)
-	c.Conformance, c.WaitsFor = maps.Clone(c.Conformance), cmp.Or(p.waits[:]...)
+	c.Conformance = maps.Clone(c.Conformance)
+	first := cmp.Or(p.waits[:]...)
+	c.WaitsFor, c.WaitsForShard = first.text, first.shard
 	c.Source.GapReason = p.gapReason
 	if c.Source.Gaps += p.gaps; p.Look == nil {
 		c.Waiting = c.Steps - c.Refused
@@ -92,7 +122,7 @@ func (p *Pipeline) Counts() Counts {
 func (p *Pipeline) Ready() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch why := cmp.Or(p.waits[:]...); {
+	switch why := cmp.Or(p.waits[:]...).text; {
 	case why != "":
 		return "waiting for Spex: " + why
 	case !p.reported:
@@ -161,20 +191,18 @@ func (p *Pipeline) noteWait(lane int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
-		if p.waits[lane] = ""; len(p.said) > 0 && cmp.Or(p.waits[:]...) == "" {
+		p.waits[lane] = obstacle{}
+		if len(p.said) > 0 && cmp.Or(p.waits[:]...).text == "" {
 			clear(p.said)
 			p.Log.Info("no longer waiting for Spex")
 		}
 		return
 	}
-	p.waits[lane] = p.Describe(err)
-	var reason typesv1.Reason
-	if e, ok := errors.AsType[*client.Error](err); ok {
-		reason = e.Reason
-	}
-	if last, said := p.said[reason]; !said || time.Since(last) >= remindEvery {
-		p.said[reason] = time.Now()
-		p.Log.Warn("waiting for Spex", "error", p.waits[lane])
+	o := p.obstacleOf(err)
+	p.waits[lane] = o
+	if last, said := p.said[o.obstacleKind]; !said || time.Since(last) >= remindEvery {
+		p.said[o.obstacleKind] = time.Now()
+		p.Log.Warn("waiting for Spex", "error", o.text)
 	}
 }
 

@@ -142,6 +142,13 @@ func (w *watermark) owesDoubts() bool { return w.owesGaps() || w.confirmations.o
 
 func (w *watermark) hasNews() bool { return w.news() != w.said || w.confirmations.owed() }
 
+// accepted returns how many changes of the books Spex has stored.
+func (w *watermark) accepted() int64 {
+	w.sending.Lock()
+	defer w.sending.Unlock()
+	return w.said.changes
+}
+
 // tell sends the news until no more is owed.
 func (w *watermark) tell(ctx context.Context, owed func() bool) error {
 	for w.SetWatermark != nil && owed() {

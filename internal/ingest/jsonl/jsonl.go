@@ -182,17 +182,18 @@ func (r *reader) readOnce(ctx context.Context, path string, ids *positions, sink
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	records, prefix := jsonrecords.NewReader(in, r.recordOptions()), name+":"
+	leading := leadingLines{sink: sink, over: size == 0} // a pipe may never bring a record
 	for {
 		rec, err := records.Next()
 		bad, isBad := errors.AsType[*jsonrecords.Error](err)
 		switch {
 		case err == io.EOF:
-			return nil
+			return leading.release(ctx, "")
 		case err != nil && (!isBad || bad.Fatal):
-			return fmt.Errorf("%s: %w", name, err)
+			return cmp.Or(leading.release(ctx, ""), fmt.Errorf("%s: %w", name, err))
 		}
 		if record, ok := ids.record(rec, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)}); ok {
-			if err := sink.Put(ctx, record); err != nil {
+			if err := leading.put(ctx, record, bad); err != nil {
 				return err
 			}
 		}

@@ -12,6 +12,9 @@ import (
 // must stay the same.
 type positions struct {
 	plain, prefixed identities
+	// previous is the last line that has got a position, and unreadable stands for the bad lines since.
+	previous   string
+	unreadable uint64
 }
 
 func newPositions(dir string, log *slog.Logger) *positions {
@@ -23,9 +26,10 @@ func (p *positions) record(line jsonrecords.Record, bad *jsonrecords.Error, at s
 	r = source.Record{JSON: string(line.Value), Inner: string(line.Inner), Place: at}
 	if line.Text != "" {
 		r.Position = p.of(line).position(line.Text)
+		p.previous, p.unreadable = line.Text, 0
 	}
 	if bad != nil {
-		return source.Record{Err: bad.Err, Place: at}, true
+		return source.Record{Err: bad.Err, Unreadable: p.identify(bad), Place: at}, true
 	}
 	return r, r.JSON != ""
 }
@@ -40,6 +44,7 @@ func (p *positions) of(line jsonrecords.Record) *identities {
 
 // goOn makes the next line follow a bookmark. The zero value begins an input.
 func (p *positions) goOn(b bookmark) {
+	p.previous, p.unreadable = "", 0
 	p.plain.goOn(b.lastPosition)
 	p.prefixed.goOn(b.Prefixed)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -191,6 +192,9 @@ func (s *session) takeRecord(ctx context.Context, p *partition, r *kgo.Record, f
 	}
 	p.afterGap = r.Offset < p.Compacted && r.Key != nil && p.survivors.first(r.Key)
 	if record, ok := s.open.record(r, &p.trail); ok {
+		if record.Err != nil {
+			record.Unreadable = xxhash.Sum64(fmt.Appendln(nil, p.stream, r.Offset, r.Timestamp.UnixMilli(), xxhash.Sum64(r.Value)))
+		}
 		return s.put(ctx, p, r.Offset, record)
 	}
 	return nil

@@ -106,8 +106,10 @@ type Record struct {
 	JSON string
 	// Err, instead of JSON, says why the record cannot be read. The mapping decides
 	// whether it is skipped or stops the run.
-	Err  error
-	Kind Kind
+	Err error
+	// Unreadable, with Err, is a checksum of what the source has there, and of where that is. With 0, each reading counts the record.
+	Unreadable uint64
+	Kind       Kind
 	// AfterGap is set if earlier records of the entity may be lost. Steps that have a state are then sent as for Resync.
 	AfterGap bool
 	// Place tells a person where the record is.

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // DefaultMaxBytes is the largest record, unless Options says otherwise.
@@ -62,6 +64,8 @@ type Error struct {
 	Fatal bool
 	// Hides is how many objects, at least, follow a damaged one in its line. Where they begin is not certain, so they are lost too.
 	Hides int
+	// Sum is a checksum of the record, as far as it was read. It is 0 if the error is not about one text.
+	Sum uint64
 }
 
 // Error returns the line and the reason.
@@ -161,7 +165,7 @@ func (r *Reader) Next() (Record, error) {
 
 // explain returns the error about the present record, with what the rest of its line shows.
 func (r *Reader) explain(rec Record, err error) *Error {
-	bad := &Error{Line: rec.Line, Err: err}
+	bad := &Error{Line: rec.Line, Err: err, Sum: xxhash.Sum64(r.record)}
 	if r.next != line && r.next != restOfLine {
 		return bad
 	}

@@ -163,6 +163,8 @@ func ingestProgress(c ingest.Counts) string {
 		line += ", " + cli.Plural(c.Deviations(), "deviation")
 	}
 	switch s := c.Source; {
+	case c.WaitsForShard != 0:
+		line += fmt.Sprintf("; waiting for shard %d of Spex", c.WaitsForShard)
 	case c.WaitsFor != "":
 		line += "; waiting for Spex"
 	case s.Err != nil:
