@@ -171,3 +171,18 @@ func TestAMarkBesideADeadShard(t *testing.T) {
 		}
 	})
 }
+
+// The attempts of commands are shorter than the route budget.
+func TestAShortAttemptHearsOfTheDeadShard(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := startWide(t)
+		w.killShard()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		req := &spexv1.InitInstanceRequest{Spec: "walk", Id: inShard(t, wideShards, doomedShard, "w", 0)}
+		_, err := spexv1.NewInstanceServiceClient(dialNode(t, w.Cluster, w.outsider)).InitInstance(ctx, req)
+		if d := errorDetail(err); d.GetShard() != doomedShard || !d.GetNotApplied() || ctx.Err() != nil {
+			t.Errorf("%v, with the detail %v", err, d)
+		}
+	})
+}

@@ -27,6 +27,8 @@ const (
 	maxPause   = 250 * time.Millisecond
 	// usualAnswer is how long a request to another node goes without a goroutine that looks out for a new leader.
 	usualAnswer = 50 * time.Millisecond
+	// wayBack is the time that an error gets to reach its caller.
+	wayBack = 250 * time.Millisecond
 )
 
 // Router finds the leaders of groups.
@@ -80,10 +82,10 @@ const (
 // for another node, while the answer is that another node leads, that no node leads, or that
 // the node cannot be reached. f must be safe to repeat.
 //
-// ToLeader gives up when ctx ends or the route budget has passed, whichever is first. It does not wait for an outstanding answer
-// then, since a node that has vanished never sends one.
+// ToLeader gives up just before ctx ends, or when the route budget has passed. It does not wait
+// for an outstanding answer then, since a node that has vanished never sends one.
 func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func(ctx context.Context, target string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.node.Budget)
+	ctx, cancel := context.WithTimeout(ctx, r.patience(ctx))
 	defer cancel()
 	target, pause := "", firstPause
 	certain := true // no attempt can have been applied
@@ -134,6 +136,17 @@ func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func
 			target, pause = found, firstPause
 		}
 	}
+}
+
+// patience returns how long a request may look for a leader. It ends a little before ctx: a caller whose deadline has passed would
+// hear neither which shard has failed, nor that nothing was applied.
+func (r *Router) patience(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return r.node.Budget
+	}
+	left := time.Until(deadline)
+	return min(r.node.Budget, left-min(left/10, wayBack))
 }
 
 // awaitLeader waits until a node other than the one asked leads the group, and returns this
