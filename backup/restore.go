@@ -37,6 +37,8 @@ type RestoreOptions struct {
 	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
 	MissingFrom  Store
 	MissingEmpty bool
+	// Outdated is told of each instance that comes from an older backup, before the cluster changes. It may be nil.
+	Outdated func(Outdated) error
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
 	// Stage is told what the restore does next, and about how many bytes Progress will be told of for it. It may be nil.

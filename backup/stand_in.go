@@ -17,6 +17,16 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// Outdated is an instance that a restore takes from an older backup, and that may lack steps.
+type Outdated struct {
+	Namespace string `json:"namespace"`
+	Spec      string `json:"spec"`
+	ID        string `json:"id"`
+	// Seq is the last step that it has, and State its state.
+	Seq   uint64 `json:"seq"`
+	State string `json:"state"`
+}
+
 // standIn is what a restore takes for a shard that a partial backup lacks: the same slots from an older backup, or nothing.
 type standIn struct {
 	Missing
@@ -26,8 +36,9 @@ type standIn struct {
 	founding shardparts.Founding
 	// file has the slots. It has others too if its shard was split later.
 	file File
-	// instances is set by addTo.
+	// addTo counts the instances, and passes each to tell unless that is nil.
 	instances uint64
+	tell      func(Outdated) error
 }
 
 // findStandIns returns a stand-in for each shard that a backup lacks.
@@ -45,6 +56,7 @@ func findStandIns(ctx context.Context, m *Manifest, opts RestoreOptions) (list [
 		case err != nil:
 			return nil, err
 		case in.store != nil || opts.MissingEmpty:
+			in.tell = opts.Outdated
 			list = append(list, in)
 		case opts.MissingFrom == nil:
 			return nil, fmt.Errorf("it lacks shard %d. Name older backups with --missing-from, or let the shard begin empty with --missing-empty", lacks.Shard)
@@ -154,9 +166,8 @@ func (in *standIn) scan(ctx context.Context, progress Progress, v visitor) error
 // addTo adds the stand-in to the content of the partial backup, which has its catalog already.
 func (in *standIn) addTo(ctx context.Context, c *content, progress Progress) error {
 	reader := &shardReader{content: c, shard: in.Shard}
-	var seen tally
 	var then *statev1.SpecRecord
-	err := in.scan(ctx, progress, visitor{one: seen.add, other: func(rec *statev1.Record) error {
+	err := in.scan(ctx, progress, visitor{one: in.count, other: func(rec *statev1.Record) error {
 		if rec.GetSpec() != nil {
 			then = rec.GetSpec()
 		}
@@ -165,9 +176,20 @@ func (in *standIn) addTo(ctx context.Context, c *content, progress Progress) err
 		}
 		return reader.read(rec)
 	}})
-	in.instances = seen.instances
 	c.bytes += in.file.Bytes
 	return err
+}
+
+func (in *standIn) count(i *identifier) error {
+	if !i.head.GetLive() {
+		return nil
+	}
+	in.instances++
+	if in.tell == nil {
+		return nil
+	}
+	key := i.head.GetKey()
+	return in.tell(Outdated{Namespace: key.GetNamespace(), Spec: i.head.GetSpec().GetName(), ID: key.GetId(), Seq: i.head.GetSeq(), State: i.head.GetState()})
 }
 
 // acceptedSince reports whether a shard would have removed a deviation on its way from an earlier model to that of the catalog.

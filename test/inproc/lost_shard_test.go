@@ -83,6 +83,11 @@ func loseShard(t *testing.T, shard uint32, empty bool) {
 	if _, err := backup.Restore(t.Context(), cl, dir, partial.Name, opts); err == nil || !strings.Contains(err.Error(), fmt.Sprint("lacks shard ", shard)) {
 		t.Fatalf("a restore without a choice: %v", err)
 	}
+	outdated := map[string]string{}
+	opts.Outdated = func(in backup.Outdated) error {
+		outdated[in.ID] = in.State
+		return nil
+	}
 	opts.MissingEmpty = empty
 	if !empty {
 		opts.MissingFrom = dir
@@ -97,6 +102,9 @@ func loseShard(t *testing.T, shard uint32, empty bool) {
 		if slot := uint32(ring.SlotOf("default", id)); slots.First <= slot && slot <= slots.Last {
 			lost++
 			want = "right"
+		}
+		if named := outdated[id] == "right"; named != (want == "right" && !empty) {
+			t.Errorf("%s is named as outdated: %v", id, named)
 		}
 		got, err := cl.Get(testContext(t), id)
 		if empty && want == "right" {

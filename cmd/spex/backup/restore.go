@@ -2,7 +2,10 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +17,9 @@ import (
 // RestoreJSON is the result of a restore.
 type RestoreJSON struct {
 	ResultJSON
-	Cancelled    bool `json:"cancelled,omitempty"`     // `--cancel` has dropped an unfinished restore
-	StartedEmpty bool `json:"started_empty,omitempty"` // `--start-empty` has ended the wait for a restore
+	Cancelled    bool   `json:"cancelled,omitempty"`     // `--cancel` has dropped an unfinished restore
+	StartedEmpty bool   `json:"started_empty,omitempty"` // `--start-empty` has ended the wait for a restore
+	Outdated     uint64 `json:"outdated,omitempty"`      // further instances, which `--missing-from` has taken from older backups
 }
 
 // NewRestoreCommand returns the command spex restore.
@@ -23,7 +27,7 @@ func NewRestoreCommand(a *cli.App) *cobra.Command {
 	var p places
 	var opts backup.RestoreOptions
 	var cancel, empty bool
-	var older string
+	var older, outdated string
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Restore a backup into a fresh cluster",
@@ -71,7 +75,7 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 						return err
 					}
 				}
-				return restore(ctx, a, c, s, name, opts)
+				return restore(ctx, a, c, s, name, opts, outdated)
 			})
 		},
 	}
@@ -81,13 +85,29 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 	f.BoolVar(&opts.ResetTime, "reset-time", false, "set times that lie in the future back to now, after the clocks were ahead")
 	f.StringVar(&older, "missing-from", "", "take the shards that a partial backup lacks from the newest older backup at this `place` that has them")
 	f.BoolVar(&opts.MissingEmpty, "missing-empty", false, "let the shards that a partial backup lacks begin empty, unless --missing-from has them")
+	f.StringVar(&outdated, "outdated", "", "write the instances that come from an older backup to this `file`, as JSON Lines")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
 	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)
 	return cmd
 }
 
-func restore(ctx context.Context, a *cli.App, c *client.Client, s backup.Store, name string, opts backup.RestoreOptions) error {
+func restore(ctx context.Context, a *cli.App, c *client.Client, s backup.Store, name string, opts backup.RestoreOptions, outdatedFile string) error {
+	list := io.Discard
+	if outdatedFile != "" {
+		file, err := os.OpenFile(outdatedFile, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		if err != nil {
+			return fmt.Errorf("--outdated: %w", err)
+		}
+		defer file.Close()
+		list = file
+	}
+	var out RestoreJSON
+	lines := json.NewEncoder(list)
+	opts.Outdated = func(in backup.Outdated) error {
+		out.Outdated++
+		return lines.Encode(in)
+	}
 	seen := startMeter(a, "restoring", 0)
 	opts.Progress, opts.Stage, opts.Warn = seen.add, seen.stage, seen.warn
 	m, err := backup.Restore(ctx, c, s, name, opts)
@@ -95,8 +115,13 @@ func restore(ctx context.Context, a *cli.App, c *client.Client, s backup.Store, 
 	if err != nil {
 		return err
 	}
-	out := RestoreJSON{ResultJSON: toJSON(s, name, m)}
-	return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, "Restored", out.ResultJSON) })
+	out.ResultJSON = toJSON(s, name, m)
+	return a.Emit(out, func(w io.Writer, _ cli.Painter) {
+		draw(w, "Restored", out.ResultJSON)
+		if len(m.Missing) > 0 {
+			cli.Printf(w, "Restored %d more instances from older backups. 'spex deviations' lists the loss.\n", out.Outdated)
+		}
+	})
 }
 
 func cancelRestore(ctx context.Context, a *cli.App, c *client.Client, awaiting bool) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // NewCommand returns the command spex cluster with its subcommands.
@@ -51,12 +52,14 @@ It also ends when a restore is all that the cluster still needs.`,
 				return err
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				if wait.wait {
-					if err := wait.healthy(cmd.Context(), a, c); err != nil {
-						return err
-					}
+				var resp *spexv1.GetStatusResponse
+				var err error
+				if wait.wait { // a later status may catch a leadership on its way
+					resp, err = wait.healthy(cmd.Context(), a, c)
 				}
-				resp, err := c.Status(cmd.Context(), hash)
+				if err == nil && (resp == nil || hash) {
+					resp, err = c.Status(cmd.Context(), hash)
+				}
 				if err != nil {
 					return err
 				}

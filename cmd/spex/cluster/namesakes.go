@@ -46,6 +46,10 @@ func silenceProblem(n nodeJSON, all []nodeJSON, minority bool) string {
 	if minority {
 		return fmt.Sprintf("node %s does not answer", nodeLabel(n.ID, n.Name))
 	}
+	if n.State == "removed" {
+		return fmt.Sprintf("node %s does not answer, and is being removed: see 'spex cluster plan'. If all nodes of a shard are lost, see 'spex backup create --help'",
+			nodeLabel(n.ID, n.Name))
+	}
 	for _, other := range all {
 		if n.Name != "" && other.Name == n.Name && other.Reachable {
 			return fmt.Sprintf("node %s does not answer, and %s has its name now: run 'spex cluster remove %[1]s'", n.ID, other.ID)

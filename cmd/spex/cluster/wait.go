@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -39,16 +40,18 @@ func (w *waiter) check() error {
 	return nil
 }
 
-// healthy waits until the cluster is healthy.
-func (w waiter) healthy(ctx context.Context, a *cli.App, c *client.Client) error {
-	return w.poll(ctx, a, func(ctx context.Context) (string, error) {
+// healthy waits until the cluster is healthy, and returns the status that says so.
+func (w waiter) healthy(ctx context.Context, a *cli.App, c *client.Client) (last *spexv1.GetStatusResponse, err error) {
+	err = w.poll(ctx, a, func(ctx context.Context) (string, error) {
 		s, err := c.Status(ctx, false)
 		if err != nil {
 			return "", err
 		}
+		last = proto.CloneOf(s)
 		s.AwaitingRestore = false // the restore comes after this wait
 		return firstProblem(statusToJSON(s).Problems), nil
 	})
+	return last, err
 }
 
 // until waits until a node has reached state. It prints what is left to do whenever that changes. It

@@ -55,7 +55,7 @@ var lives = map[string]life{
 	OldCatalog:  {groupCluster, nil, "This line ends when the catalog has a leader."},
 	Upgrade:     {groupCluster, nil, "This line ends when the upgrade is finished."},
 	LogAhead:    {groupCluster, nil, "This line ends when the clock reaches the time in the log."},
-	ShardLost:   {groupCluster, ofEvents, "Report the lost steps again from your own records. A mark covers only the losses so far."},
+	ShardLost:   {groupCluster, ofEvents, "From your own records, report only the steps that the histories lack, with their original times. A mark covers only the losses so far."},
 	Unaccounted: {groupCluster, ofEvents, "This is a fault of Spex: please report it."},
 
 	SourceBehind:  {groupSource, ofCondition, "This line ends when the source has caught up, or is released."},

@@ -152,6 +152,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			}
 		case Refused:
 			clause = wording.Count(count, "step") + " refused"
+		case ShardLost:
+			clause = "steps lost with a shard"
 		case Unaccounted:
 			clause = wording.Count(count, "step") + " unaccounted for"
 		case TooLate:
