@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -71,9 +72,19 @@ func (l *latch) begin(what string, group uint32) (end func(error) error, err err
 	late := func() error {
 		return fmt.Errorf("%w: the write to disk (%s, group %d) has not finished after %v", ErrWriteDeadline, what, group, l.deadline)
 	}
-	timer := time.AfterFunc(l.deadline, func() { l.fail(late()) })
+	// A pause of the whole process, as of a virtual machine that moves, is no hung disk. So the second half of the time begins
+	// only when the process runs again.
+	var decided atomic.Bool
+	timer := time.AfterFunc(l.deadline/2, func() {
+		time.AfterFunc(l.deadline/2, func() {
+			if decided.CompareAndSwap(false, true) {
+				l.fail(late())
+			}
+		})
+	})
 	return func(err error) error {
-		if !timer.Stop() {
+		timer.Stop()
+		if !decided.CompareAndSwap(false, true) {
 			return late()
 		}
 		if err == nil {
