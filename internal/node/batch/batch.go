@@ -126,6 +126,27 @@ func Sift(steps []*Step, check func(*Step) *typesv1.ErrorDetail, ready Ready) []
 	return steps
 }
 
+// Place gives each step its shard, and sifts out the steps that have none. layout must change whenever place may give another result.
+// The steps of one instance get the same shard even then: on two ways, a later step could overtake an earlier one.
+func Place(steps []*Step, place func(*Step) (uint32, *typesv1.ErrorDetail), layout func() uint64, ready Ready) []*Step {
+	before := layout()
+	steps = Sift(steps, func(s *Step) (err *typesv1.ErrorDetail) {
+		s.Shard, err = place(s)
+		return err
+	}, ready)
+	if layout() == before {
+		return steps
+	}
+	newest := map[fsm.Key]uint32{}
+	for _, s := range steps {
+		newest[s.Key()] = s.Shard
+	}
+	for _, s := range steps {
+		s.Shard = newest[s.Key()]
+	}
+	return steps
+}
+
 // Skipped is the error of a step that follows a failed one of the same instance. It has the
 // same reason as the failed step, so that the client sends both again or neither. Unlike the failed
 // step, this one is certain not to have been applied.

@@ -81,3 +81,22 @@ func TestIndependent(t *testing.T) {
 		}
 	})
 }
+
+func TestASplitDividesNoInstanceOfABatch(t *testing.T) {
+	steps := Of(&spexv1.TransitionRequest{Id: "moves"}, &spexv1.TransitionRequest{Id: "stays"}, &spexv1.TransitionRequest{Id: "moves"})
+	var splits uint64
+	place := func(s *Step) (uint32, *typesv1.ErrorDetail) {
+		if s.Request.Id == "stays" {
+			splits++
+			return 1, nil
+		}
+		return 1 + uint32(splits), nil
+	}
+	var got []uint32
+	for _, s := range Place(steps, place, func() uint64 { return splits }, Ignore) {
+		got = append(got, s.Shard)
+	}
+	if !slices.Equal(got, []uint32{2, 1, 2}) {
+		t.Errorf("the steps go to the shards %v", got)
+	}
+}
