@@ -28,7 +28,10 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
 	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()
 	m.Links, m.MoreLinks = v.Links()
-	m.OrderUnknown = v.OrderUnknown
+	m.OrderUnknown, m.LacksStep = v.OrderUnknown, v.LacksStep
+	for _, step := range v.MissingSteps() {
+		m.MissingSteps = append(m.MissingSteps, &spexv1.MissingStep{Action: step.Action, Reason: step.Reason, EventTime: timeOf(step.EventTime)})
+	}
 	expected := v.Expected()
 	for _, e := range expected[:min(len(expected), maxExpected)] {
 		m.Expected = append(m.Expected, &spexv1.Expectation{Rule: e.Rule, Key: e.Key, Seq: e.Seq, Deadline: timestamppb.New(e.Deadline), Overdue: e.Overdue})

@@ -48,7 +48,7 @@ func (r *restorer) readBack(ctx context.Context, slots *cover, shard uint32) (ta
 		var has fsm.Slots
 		follows := r.revision // unless a header names another one
 		err := read(ctx, r.cluster, shard, count, func(in io.Reader) (err error) {
-			has, err = slots.scan(in, shard, visitor{one: seen.add, other: func(rec *statev1.Record) error {
+			has, err = slots.scan(in, shard, visitor{one: seen.addUnmarked, other: func(rec *statev1.Record) error {
 				if h := rec.GetShardHeader(); h != nil && follows == r.revision {
 					follows = h.GetRestore().GetRevision()
 				}
@@ -69,4 +69,12 @@ func (r *restorer) readBack(ctx context.Context, slots *cover, shard uint32) (ta
 			return seen, context.Cause(ctx)
 		}
 	}
+}
+
+// addUnmarked is add without the marks for missing steps, to which the shards add those of the restore.
+func (t *tally) addUnmarked(i *identifier) error {
+	marks := i.head.Missing
+	i.head.Missing = nil
+	defer func() { i.head.Missing = marks }()
+	return t.add(i)
 }

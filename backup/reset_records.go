@@ -23,6 +23,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"InstanceRecord":    {"created_at", "deleted_at"},
 	"LedgerRecord":      {"last_time", "earlier_happened"},
 	"LostStepRecord":    {"time", "lost_time"},
+	"MissingStep":       {"from", "until"},
 	"ModelEvent":        {"time", "first_time"},
 	"OverflowRecord":    {"last_stored_time"},
 	"PositionRecord":    {"time"},

@@ -33,6 +33,9 @@ type RestoreOptions struct {
 	// ResetTime is for a backup whose logs are ahead of the clocks, since the clocks were wrong for a while. Whatever was stored at
 	// a time in the future counts as stored now. It needs feature level 10.
 	ResetTime bool
+	// NothingLost says that the old cluster has stored no step since the backup. Otherwise the instances that were under way are
+	// marked as lacking a step.
+	NothingLost bool
 	// MissingFrom has older backups of the same cluster, or is the folder of one. Each shard that a partial backup lacks comes from
 	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
 	MissingFrom  Store
@@ -85,12 +88,16 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if err != nil {
 		return nil, fmt.Errorf("%s is a partial backup, and nothing was restored: %w", s.String(name), err)
 	}
+	if opts.NothingLost && len(standIns) > 0 {
+		return nil, fmt.Errorf("%s is a partial backup, so steps are lost, and nothing was restored: leave out --nothing-lost", s.String(name))
+	}
 	opts.stage("checking the backup", m.Bytes())
 	found, err := readContent(ctx, s, name, m, standIns, reset, opts.Progress)
 	if err != nil {
 		return nil, err
 	}
 	found.restore.Backup = append(sum[:], hashOf(standIns)...)
+	found.restore.StepsLost = !opts.NothingLost && target.GetFeatureLevel() >= feature.MissingSteps
 	if reset == nil {
 		warnIfAhead(found.restore, status, opts)
 	} else if err := reset.restore(found.restore, opts); err != nil {
@@ -348,7 +355,7 @@ func (r *restorer) distributor(ctx context.Context) visitor {
 		r.content.versions[key].fit(i, tables[key])
 		i.shorten(fsm.MaxUploadBytes - partBytes)
 		var one tally
-		if err := one.add(i); err != nil {
+		if err := one.addUnmarked(i); err != nil {
 			return err
 		}
 		r.mu.Lock()

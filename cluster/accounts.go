@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -21,6 +23,19 @@ func (n *Node) CountRefusal(ctx context.Context, r accounts.Refusal) { n.refusal
 // CountDropped stores how many steps a client has given up. ctx is that of the call. It is idempotent.
 func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error {
 	return n.refusals.StoreDropped(ctx, dropped)
+}
+
+// MarkMissing marks the instances of steps that no shard will see.
+func (n *Node) MarkMissing(ctx context.Context, marks []*statev1.RefuseStep) {
+	if n.catalog.machine.Cluster().FeatureLevel >= feature.MissingSteps {
+		n.missing.Store(ctx, marks)
+	}
+}
+
+func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
+	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
+	_, err := n.router.OnInstance(ctx, fsm.KeyOf(mark.GetStep().GetKey()), false, req)
+	return err
 }
 
 // storeCounts adds counts to the ledger. It is idempotent.

@@ -80,7 +80,9 @@ func (a *accountant) countCommand(cmd *statev1.Command, res Result) {
 	case *statev1.Command_Step:
 		a.countStep(kind.Step, res)
 	case *statev1.Command_RefuseStep:
-		a.countStep(kind.RefuseStep.GetStep(), res)
+		if kind.RefuseStep.GetMissing() == "" {
+			a.countStep(kind.RefuseStep.GetStep(), res)
+		}
 	case *statev1.Command_InitInstance:
 		a.countBeginning(kind.InitInstance, res)
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"math"
 
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
@@ -26,6 +27,8 @@ const (
 	// doubtsUnreportedTimeout is set too if the timeout is known to have no finding.
 	doubtsTimeout
 	doubtsUnreportedTimeout
+	doubtsExcused
+	doubtsRestored
 )
 
 // lumped returns doubts that the instances of many classes can share.
@@ -37,6 +40,7 @@ func (d doubts) lumped() doubts {
 // doubtsOf returns the doubts about an instance of p.
 func (p *specState) doubtsOf(in *instance) doubts {
 	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.orderUnknown, doubtsOrder)}
+	d.flags |= flagIf(in.possible.GetExcused(), doubtsExcused) | flagIf(in.missing.Has(lack.Restore), doubtsRestored)
 	impossible := in.rules.GetImpossibleSeq() != 0
 	if (d.unchecked != 0 || impossible) && p.isFinal(in.state) {
 		d.unchecked, impossible = p.doubtsAtTheEnd(in)
@@ -128,6 +132,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 				Spec: c.spec.Name, Version: c.spec.Version, State: c.state, Instances: uint64(n), Unknown: unknown,
 				Unchecked: p.ruleSet.Names(d.unchecked), OrderUnknown: d.flags&doubtsOrder != 0, ImpossibleTime: d.flags&doubtsTime != 0,
 				Unreported: p.ruleSet.Names(d.unreported), TimedOut: d.flags&doubtsTimeout != 0, TimeoutUnreported: d.flags&doubtsUnreportedTimeout != 0,
+				Excused: d.flags&doubtsExcused != 0, Restored: d.flags&doubtsRestored != 0, RestoreTime: s.restore.ended,
 			})
 		}
 	})

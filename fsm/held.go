@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -416,8 +417,16 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 			reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
 		}
 	}
-	s.lose(rec, key, st, reason)
-	s.accounts.count(st.cmd, ledger.LostStep)
+	marks := marker{s}
+	if marks.lostBeginning(rec, st) {
+		s.accounts.count(st.cmd, ledger.NeverBegun)
+	} else {
+		s.lose(rec, key, st, reason)
+		s.accounts.count(st.cmd, ledger.LostStep)
+	}
+	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
+		marks.mark(st.cmd, lack.Lost, st.at)
+	}
 	return nil, false
 }
 

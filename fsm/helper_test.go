@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,7 +139,7 @@ func hash(t testing.TB, m applier) [sha256.Size]byte {
 }
 
 // body returns the snapshot of a machine without its header, which changes with every entry. It also leaves out the counts of
-// refusals and repetitions. A refused command must not change the body.
+// refusals and repetitions, and the marks for refused steps. A refused command must not change the body.
 func body(t testing.TB, m applier) string {
 	t.Helper()
 	if s, ok := m.(*Shard); ok {
@@ -153,9 +154,20 @@ func body(t testing.TB, m applier) string {
 			}
 		}
 	}
-	data := dump(t, m)[len(snapshot.Magic):]
-	length, n := binary.Uvarint(data)
-	return string(data[n+int(length) : len(data)-16])
+	var records []string
+	add := func(r *statev1.Record) error {
+		if in := r.GetInstance(); in.GetLive() {
+			in.Missing = nil
+		}
+		raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
+		records = append(records, string(raw))
+		return err
+	}
+	err := snapshot.Read(bytes.NewReader(dump(t, m)), func(raw []byte) error { return snapshot.Decode(raw, add) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(records[1:], "")
 }
 
 // requestID returns a UUIDv7 with the given time. The same number gives the same id.

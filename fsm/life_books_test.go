@@ -60,6 +60,9 @@ func countsAsRequest(cmd *statev1.Command, refusal *fsm.Error) bool {
 			return false
 		}
 	}
+	if cmd.GetRefuseStep().GetMissing() != "" {
+		return false
+	}
 	key := cmp.Or(cmd.GetInitInstance().GetKey(), cmd.GetStep().GetKey(), cmd.GetRefuseStep().GetStep().GetKey())
 	return key.GetNamespace() == audited.namespace
 }

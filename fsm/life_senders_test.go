@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -91,6 +92,10 @@ func (l *life) sendRequests() {
 		batch = append(batch, request{key, api.MockCommand(mock, version, refused)})
 	case 3:
 		refusal := &statev1.RefuseStep{Step: l.stepCommand(l.drawStep(key)).GetStep(), Reason: typesv1.Reason_REASON_INVALID_ARGUMENT}
+		if l.level() >= feature.MissingSteps && l.oneIn(2) {
+			refusal.Missing = lack.Dropped
+			l.senders.delayed = append(l.senders.delayed, request{key, &statev1.Command{Kind: &statev1.Command_Step{Step: refusal.Step}}})
+		}
 		batch = append(batch, request{key, &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}}})
 	}
 	if l.oneIn(4) {

@@ -17,7 +17,7 @@ func outside(rec *record, specs []string) *Error {
 	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.spec.Name) {
 		return nil
 	}
-	if rec.spec.Name == "" && (len(rec.lost) > 0 || rec.positions != nil) { // the identifier has never had an instance
+	if rec.spec.Name == "" && (len(rec.lost)+len(rec.unborn) > 0 || rec.positions != nil) { // the identifier has never had an instance
 		return nil
 	}
 	return NotYours(rec.key, specs)

@@ -221,7 +221,11 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if in.timedOut = 0; s.level >= feature.EventTime {
 		s.beginIdle(to, in)
 	}
+	x := excuser{&s.judge, to, rec.key, in}
 	for _, f := range m.Findings {
+		if x.excusesDeadline(f) {
+			continue
+		}
 		f.SpecVersion = to.key.Version
 		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
 			in.keep(f)

@@ -42,7 +42,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	}
 	a.compareTimeouts(v.base.LastSeq)
 	a.reportRun()
-	a.countUnknownOrder()
+	a.countDoubts()
 	a.now.noteImpossible(a.was.rules.GetImpossibleSeq())
 
 	for _, d := range a.now.rules.GetDeadlines() {
@@ -87,7 +87,7 @@ func (p *specState) sameRuling(a, b *step) bool {
 	switch {
 	case a.kind == stepSetAside || b.kind == stepSetAside:
 		return a.kind == b.kind
-	case *a.t != *b.t, a.kind.afterGap() != b.kind.afterGap(), a.judgement.GetCauseState() != b.judgement.GetCauseState():
+	case *a.t != *b.t, a.excused() != b.excused(), a.kind.afterGap() != b.kind.afterGap(), a.judgement.GetCauseState() != b.judgement.GetCauseState():
 		return false
 	case p.accepted.Has(*a.t): // the step may have been a deviation until then
 		return true
@@ -105,7 +105,8 @@ func (a *adopter) unchanged(seq uint64) bool {
 
 // tallied reports whether a step counts for its transition in the tallies.
 func (st *step) tallied() bool {
-	return st.kind != stepSetAside && !st.kind.afterGap() && (st.verdict == typesv1.Verdict_VERDICT_OK || st.judgement.GetCauseSeq() != 0)
+	judged := st.kind != stepSetAside && !st.kind.afterGap() && !st.excused()
+	return judged && (st.verdict == typesv1.Verdict_VERDICT_OK || st.judgement.GetCauseSeq() != 0)
 }
 
 // judgedOccurrence is occurrenceAt with the transition that the verdict is about.
@@ -135,19 +136,34 @@ func (a *adopter) takeBackStep(seq uint64) {
 	}
 	o, version := a.judgedOccurrence(a.was, seq), a.p.key
 	version.Version = st.judgement.GetSpecVersion()
+	if a.p.forbids(st) {
+		a.activityOf(a.p.key).WithdrawnSteps++
+	}
+	a.takeBackOccurrence(version, o)
+}
+
+// takeBackOccurrence withdraws a step from the deviation of the version that has counted it.
+func (a *adopter) takeBackOccurrence(version SpecKey, o occurrence) {
+	seq := o.ref.Seq
 	a.withdrawDeviation(version, o)
 	if !o.origin.GetDeviates() {
 		a.impact.withdrawStep(a.was, seq, o.t)
 	}
-	if a.p.forbids(st) {
-		a.activityOf(a.p.key).WithdrawnSteps++
-	}
 	a.withdrawn = append(a.withdrawn, seq)
 	a.reports.Add(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.ref.Proto(), State: a.now.state, Transition: transitionProto(o.t),
-		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: st.time,
-		Finding: &typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: st.t.Action, Withdrawn: true, Revised: true},
+		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: o.at,
+		Finding: a.withdrawal(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.t.Action}),
 	}, a.entry.now)
+}
+
+// withdrawal makes a finding say that the revision has withdrawn it, and returns it.
+func (v *revision) withdrawal(f *typesv1.Finding) *typesv1.Finding {
+	f.Withdrawn, f.Revised = true, true
+	if v.missing != "" && f.Kind != rules.Unchecked {
+		f.Reason, f.Text = rules.MissingStep, v.missing
+	}
+	return f
 }
 
 // countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
@@ -190,8 +206,7 @@ func (a *adopter) withdrawFindings() {
 			return
 		}
 		f := proto.CloneOf(cmp.Or(a.was.storedFinding(n.fault), n.Finding)) // the stored one knows its version
-		f.Withdrawn, f.Revised = true, true
-		a.takeFinding(a.versionOf(f), a.key, a.was, f, n.silent)
+		a.takeFinding(a.versionOf(f), a.key, a.was, a.withdrawal(f), n.silent)
 		if f.Kind != rules.Unchecked {
 			a.withdrawn = append(a.withdrawn, f.Seq)
 		}
@@ -291,10 +306,10 @@ func (p *specState) idleDueAfter(st *step) int64 {
 func (a *adopter) takeBackTimeout(p *specState, seq uint64) *typesv1.Finding {
 	old := a.was.history.at(seq)
 	f := &typesv1.Finding{
-		Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To}, Withdrawn: true, Revised: true,
+		Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To},
 		Within: durationpb.New(time.Duration(p.rules.timeout)), Deadline: timestamppb.New(time.Unix(0, p.idleDueAfter(old))),
 	}
-	a.countFinding(p.key, f)
+	a.countFinding(p.key, a.withdrawal(f))
 	a.reportFinding(p, a.key, a.was, f)
 	return f
 }
@@ -347,13 +362,19 @@ func (a *adopter) reportRun() {
 	}
 }
 
-// countUnknownOrder counts an instance as not checked while it follows the order of arrival against the times.
-func (a *adopter) countUnknownOrder() {
-	key := ledger.OrderUnknownKey(a.key.Namespace, a.p.key.Name)
+// countDoubts counts an instance as not checked while it does not follow the order by time, and while a missing step excuses it.
+func (a *adopter) countDoubts() {
+	a.countDoubt(a.key, a.now, ledger.OrderUnknown, a.was.orderUnknown, a.now.orderUnknown)
+	a.countDoubt(a.key, a.now, ledger.LacksStep, a.was.possible.GetExcused(), a.now.possible.GetExcused())
+}
+
+// countDoubt counts that an instance has become unchecked for a reason, or takes that back.
+func (s *judge) countDoubt(key Key, in *instance, why ledger.Outcome, was, is bool) {
+	k := ledger.OutcomeKey(key.Namespace, in.spec.Name, "", why)
 	switch {
-	case a.now.orderUnknown && !a.was.orderUnknown:
-		a.ledger.Drop(key, a.entry.now, &statev1.ReportRecord{Time: a.entry.now, Step: StepRef{Key: a.key, Incarnation: a.now.incarnation}.Proto()})
-	case a.was.orderUnknown && !a.now.orderUnknown:
-		a.ledger.Mend(key, 1)
+	case is && !was:
+		s.ledger.Drop(k, s.entry.now, &statev1.ReportRecord{Time: s.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
+	case was && !is:
+		s.ledger.Mend(k, 1)
 	}
 }

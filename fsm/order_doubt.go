@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
@@ -19,10 +20,31 @@ func (req *request) noteDoubt(millis uint32) {
 // doubt returns how long after its event time a step may have happened. It did not happen after it arrived.
 func (st *step) doubt() int64 {
 	stated := int64(st.rare.GetDoubtMillis()) * int64(time.Millisecond)
+	if st.rare.GetMisdated() {
+		stated = st.arrived() - st.eventTime
+	}
 	if stated == 0 || st.eventTime == 0 || st.eventTime >= st.arrived() {
 		return 0
 	}
 	return min(st.eventTime+stated, st.arrived()) - st.eventTime
+}
+
+// beforeBeginning reports whether a time lies so far before the beginning of an instance that one of the two must be wrong.
+func (p *specState) beforeBeginning(in *instance, at int64) bool {
+	if in.adopted || !in.history.has(1) {
+		return false
+	}
+	first := in.history.at(1)
+	dated := first.eventTime != 0 && !first.is(guessed)
+	return dated && at < min(first.eventTime, first.arrived())-max(rules.Skew, p.rules.tolerance)
+}
+
+// noteMisdated adds to the evidence of a request that it is dated before the beginning. A commit proves an order anyway.
+func (req *request) noteMisdated(p *specState, in *instance) {
+	next := step{time: req.arrived + req.rare.GetHeldNanos(), given: req.given, evidence: req.evidence}
+	if req.eventTime != 0 && req.database == 0 && p.beforeBeginning(in, req.eventTime+next.doubt()) {
+		req.editRare().Misdated = true
+	}
 }
 
 // lessDoubt returns how far two steps are apart at least, whose times differ by apart.
@@ -38,7 +60,7 @@ func lessDoubt(apart int64, a, b *step) int64 {
 }
 
 // againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
-func (e *evidence) againstTimes() bool { return e.choice()&(timeline.AsArrived|timeline.Later) != 0 }
+func (e *evidence) againstTimes() bool { return e.choice()&timeline.AgainstTimes != 0 }
 
 // firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
 func (in *instance) firstThatMayFollow() uint64 {

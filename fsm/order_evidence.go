@@ -53,7 +53,7 @@ const (
 	barrier
 	// choiceBit is the lowest bit of an timeline.Choice.
 	choiceBit
-	choiceMask = choiceBit * evidenceFlags(timeline.AsArrived|timeline.First|timeline.Last|timeline.Later)
+	choiceMask = choiceBit * evidenceFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
 )
 
 func (e *evidence) is(f evidenceFlags) bool { return e.flags&f != 0 }
@@ -163,7 +163,7 @@ func (st *step) when(seq uint64, tolerance int64) timeline.Step {
 	s.NotAfter = min(s.Time, arrived)
 	if r := st.rare; r != nil {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
-		s.Doubt = st.doubt()
+		s.Doubt, s.Misdated = st.doubt(), r.Misdated
 		s.Versioned, s.Version = st.is(hasVersion), [2]uint64{r.Major, r.Minor}
 	}
 	return s

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
@@ -35,10 +36,19 @@ func (s *judge) placesLate(rec *record, c *statev1.Step) bool {
 // placeStep gives a request for a live instance its evidence. If done is false, the caller stores the step at the end.
 func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	in := rec.live
-	if !s.heedsOrder(p) || in.rules.GetEventClock() {
-		return res, false
+	heeds := s.heedsOrder(p) && !in.rules.GetEventClock()
+	if heeds {
+		req.evidence = evidenceOf(c, req, s.now)
 	}
-	req.evidence = evidenceOf(c, req, s.now)
+	if req.is(movable) && s.level >= feature.Misdated {
+		req.noteMisdated(p, in)
+	}
+	if len(in.missing) > 0 {
+		res, done = marker{s}.placeAfterAll(rec, p, c, req)
+	}
+	if done || !heeds {
+		return res, done
+	}
 	byArrival := s.placeByArrival(rec, p, c, req)
 	if byArrival.twin != 0 {
 		twin := in.history.at(byArrival.twin)
@@ -70,6 +80,9 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	if reach.lowest == 0 && byArrival.overtaken {
 		return s.takeUnplaced(rec, p, c, req, !byArrival.far)
 	}
+	if reach.lowest == 0 && s.mayPrecedeFault(rec, p, c, &next) {
+		return s.takeUnplaced(rec, p, c, req, true)
+	}
 	if reach.lowest == 0 {
 		return res, false
 	}
@@ -83,7 +96,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		req.editRare().ToleranceNanos = maxTime
 	}
 	if replays {
-		if res, done = s.insertStep(rec, p, c, req, reach.lowest); done {
+		if res, done = s.insertStep(rec, p, *in, c, req, reach.lowest); done {
 			return res, true
 		}
 	}
@@ -101,11 +114,59 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 	switch {
 	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):
 		return s.dropLate(rec, p, c, *req), true
+	case len(steps) == 1 && s.misleadsAtEnd(p, rec.live, steps[0].t, req):
+		return s.dropLate(rec, p, c, *req), true
 	case len(steps) == 1 && !near:
 		s.countUnplaced(rec, c)
 	}
+	if len(steps) == 1 {
+		marker{s}.excuseByUnplaced(rec, p, c, req)
+	}
 	req.flags &^= movable
 	return res, false
+}
+
+// misleadsAtEnd reports whether a late step that seems to fit at the end could make a correct instance deviate from there: it would
+// open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
+func (s *judge) misleadsAtEnd(p *specState, in *instance, t model.Transition, req *request) bool {
+	if s.entry.level < feature.MissingSteps || !p.table().HasAction(t.Action) {
+		return false
+	}
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); req.precedes(st) && p.ruleSet.OpensFor(t.Action, st.t.Action) {
+			return true
+		}
+	}
+	_, forbidden := p.table().Find(t)
+	if t.From == t.To && (forbidden == "" || !p.table().HasState(t.From)) {
+		return false
+	}
+	violates := in.trail != nil && len(in.trail.violations) > 0
+	return violates || len(in.missing) > 0
+}
+
+// mayPrecedeFault reports whether a step may have happened before a faulty one that no replay can move: that step has no event time
+// and arrived later, or is close. A step that is correct progress at the end stays there.
+func (s *judge) mayPrecedeFault(rec *record, p *specState, c *statev1.Step, next *step) bool {
+	in, h := rec.live, &rec.live.history
+	if s.entry.level < feature.MissingSteps || !in.hasFindings() || next.happened() == 0 || next.rare.GetMisdated() {
+		return false
+	}
+	when := next.when(in.seq+1, 0)
+	for seq := in.seq; seq > 1 && h.has(seq) && in.seq-seq < maxClose; seq-- {
+		st := h.at(seq)
+		old := st.when(seq, 0)
+		if when.Follows(&old, true) {
+			return false
+		}
+		overtook := st.untimed() && st.time > when.Time
+		faulty := p.atFault(st) || in.trail.provedBy(seq) != nil
+		if faulty && st.t.Action != c.GetAction() && (overtook || !st.is(movable) && st.isCloseTo(next)) {
+			progress := p.table().Targets(in.state, c.GetAction())
+			return len(progress) == 0 || slices.Contains(progress, in.state)
+		}
+	}
+	return false
 }
 
 // reach says which steps of a history a new step comes before.
@@ -155,9 +216,8 @@ func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, 
 	return r
 }
 
-// insertStep gives a late step its place before the step lowest. done is false if that is out of reach.
-func (s *Shard) insertStep(rec *record, p *specState, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
-	draft := *rec.live
+// insertStep gives a late step its place before the step lowest, in a copy of its instance. done is false if that is out of reach.
+func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
 	seq := draft.seq + 1
 	for effect := lowest; effect < seq; effect++ {
 		if draft.history.has(effect) && draft.history.at(effect).waitedFor(req.id) {
@@ -235,12 +295,10 @@ func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request
 func (s *Shard) dropLate(rec *record, p *specState, c *statev1.Step, req request) Result {
 	in, actions := rec.live, []string{c.GetAction()}
 	if c.GetAction() == "" {
-		actions = nil
-		for _, t := range p.waysOf("", c.GetToState()) {
-			actions = append(actions, t.Action)
-		}
+		actions = p.actionsInto(c.GetToState())
 	}
-	if p.ruleSet.Remembers(actions) {
+	marker{s}.mark(c, lack.TooLate, req.arrived)
+	if s.level < feature.MissingSteps && p.ruleSet.Remembers(actions) {
 		st := s.timesOf(&req)
 		st.Data, st.Meta, st.Maybe = req.data, in.meta, actions
 		s.takeResult(p, rec.key, in, p.ruleSet.Miss(in.rules, &st))
@@ -311,6 +369,9 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 	lowest := in.firstThatMayFollow()
 	if s.level >= feature.Reconsider {
 		lowest = min(lowest, in.firstThatMayBeMet())
+	}
+	if s.level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty))
 	}
 	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
 	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {

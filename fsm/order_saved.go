@@ -30,6 +30,8 @@ type ordering struct {
 	orderUnknown bool
 	// saved has the oldest state first. It is replaced, never changed.
 	saved []*statev1.SavedState
+	// possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
+	possible *statev1.Possibilities
 }
 
 // latest returns the sequence number of the step that happened last, which has led to the state of the instance.
@@ -37,14 +39,15 @@ func (in *instance) latest() uint64 { return in.seq - in.behind }
 
 // record returns nil for the zero value.
 func (o *ordering) record() *statev1.OrderRecord {
-	if o.behind == 0 && !o.orderUnknown && len(o.saved) == 0 {
+	inOrder := o.behind == 0 && !o.orderUnknown
+	if inOrder && len(o.saved) == 0 && o.possible == nil {
 		return nil
 	}
-	return &statev1.OrderRecord{Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved}
+	return &statev1.OrderRecord{Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible}
 }
 
 func restoreOrdering(r *statev1.OrderRecord) ordering {
-	return ordering{behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved()}
+	return ordering{behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible()}
 }
 
 // saveIfDue saves the state of an instance before a movable step, if no earlier state would do, or if the last one is far back.
@@ -72,7 +75,7 @@ func (in *instance) saveIfDue(p *specState, seq uint64) {
 	in.trail.write(&run)
 	in.saved = append(kept, &statev1.SavedState{
 		Seq: seq, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
-		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations,
+		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.possible,
 	})
 }
 
@@ -107,7 +110,7 @@ func (st *step) passable() bool { return st.flags&(movable|barrier) == movable }
 func (in *instance) resume(p *specState, from *statev1.SavedState) {
 	in.behind, in.orderUnknown = in.seq-from.LastSeq, from.OrderUnknown
 	in.state, in.offModel, in.worst, in.rules, in.timedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
-	in.trail = nil
+	in.trail, in.possible = nil, from.Possible
 	if len(from.Frontier) > 0 {
 		in.trail, _ = p.restoreTrail(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
 			Frontier: from.Frontier, FrontierAnywhere: from.FrontierAnywhere, FrontierFrom: from.FrontierFrom, RunViolations: from.RunViolations,

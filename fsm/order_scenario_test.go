@@ -6,13 +6,15 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
-// beginning of the scenario, and `db=1` makes it the time of a commit in that database. `doubt=20s` is the doubt about the time.
+// beginning of the scenario, and `db=1` makes it the time of a commit in that database. `doubt=20s` is the doubt about the time, and
+// `by=a` the replica. With `missing=refused`, the shard only hears that the step is missing.
 func TestOrderScenarios(t *testing.T) {
 	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
@@ -38,6 +40,10 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	}
 	if step := cmd.GetStep(); step != nil {
 		step.EventTime, step.DoubtMillis = at, doubt
+		step.Stamp = string(provenance.Of(&typesv1.Sender{Replica: a.value("by")}, "", nil))
+	}
+	if why := a.value("missing"); why != "" {
+		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why}}}
 	}
 	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
 		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}

@@ -24,6 +24,8 @@ type revision struct {
 	old, best *replay
 	// refused is set if the new step names no state, and its action leads to several at its place.
 	refused *Error
+	// missing is the reason of the mark that has led to the revision, if one has.
+	missing string
 }
 
 // revise judges a draft of an instance, in which the steps from lowest on may have other places. It returns nil if it cannot.
@@ -47,6 +49,9 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 	o.tryMoments()
 	o.tryDoubts()
 	o.tryClocks()
+	if s.entry.level >= feature.CloseSteps {
+		o.trySwaps()
+	}
 	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil
 	}
@@ -96,7 +101,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	o.steps = make([]timeline.Step, len(o.events))
 	for i, e := range o.events {
 		o.steps[i] = draft.history.at(e.seq).when(e.seq, p.rules.tolerance)
-		o.steps[i].Choice &^= timeline.AsArrived | timeline.Later
+		o.steps[i].Choice &^= timeline.AgainstTimes
 	}
 	o.byTime = timeline.Arrange(o.steps)
 	o.best = o.replay(o.steps, o.byTime)

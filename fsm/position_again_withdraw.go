@@ -26,7 +26,7 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	in := rec.live
 	r := firstReading{timed: c.GetEventTime() != 0}
 	r.adopter = adopter{
-		judge: s, key: rec.key, was: in, now: &instance{state: in.state},
+		judge: s, key: rec.key, was: in, now: &instance{state: in.state, spec: in.spec},
 		revision: &revision{p: s.spec(in.spec), old: &replay{rec: rec}, best: &replay{}},
 	}
 	steps, versions := in.history.upTo(in.latest(), in.history.len()), s.erasOf(rec)
@@ -42,7 +42,7 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	if r.whole() {
 		r.withdrawPassed(steps)
 	}
-	r.countUnknownOrder()
+	r.countDoubts()
 }
 
 // whole reports whether the history has all steps, and one version has judged them.
@@ -80,7 +80,8 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 func (r *firstReading) withdrawRules(seq uint64) {
 	for _, f := range r.was.history.at(seq).findings.List() {
 		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
-		if f.Withdrawn || isDeadline && !r.timed {
+		uncounted := f.Reason == rules.MissingStep && f.Field == "" // see excuser.excuse
+		if f.Withdrawn || uncounted || isDeadline && !r.timed {
 			continue
 		}
 		silent := false

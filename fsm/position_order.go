@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -90,6 +91,9 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) boo
 // drop counts a step that is not judged, and returns the response to it.
 func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
 	s.countDropped(key, rec, c, why)
+	if why == effectOutOfOrder && rec.instance() != nil {
+		marker{s}.mark(c, lack.TooLate, s.now)
+	}
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
 

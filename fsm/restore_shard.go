@@ -180,6 +180,7 @@ func (b *shardRestore) store(r *record) {
 	if old := b.record(r.key); old != nil && old.live != nil {
 		b.live--
 	}
+	marker{b.Shard}.markRestored(r)
 	if b.put(r); r.live != nil {
 		b.live++
 	}

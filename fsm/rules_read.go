@@ -33,7 +33,7 @@ func (f *Findings) List() []*typesv1.Finding {
 // Rules returns the names of the rules with a finding of a kind.
 func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 	for _, one := range f.List() {
-		if one.GetKind() == kind {
+		if one.GetKind() == kind && !isExcuse(one) {
 			names = append(names, one.GetRule())
 		}
 	}

@@ -326,6 +326,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 		}
 	}
 	rec.setEarlier(r.GetEarlier())
+	*rec.marks() = r.GetMissing()
 	return rec
 }
 

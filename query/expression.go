@@ -72,6 +72,8 @@ type Instance struct {
 	Overdue bool
 	// OrderUnknown is set if the instance deviates only by event times that are too close to trust.
 	OrderUnknown bool
+	// LacksStep is set if the instance is not fully checked, since a step is missing or came too late.
+	LacksStep bool
 	// ImpossibleTime is set if a step has opened or closed a deadline with an event time that cannot be true.
 	ImpossibleTime bool
 }
@@ -107,6 +109,7 @@ var variables = []variable{
 	{"overdue_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.OverdueRules) }},
 	{"unchecked_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.UncheckedRules) }},
 	{"order_unknown", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OrderUnknown) }},
+	{"lacks_step", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.LacksStep) }},
 	{"impossible_time", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.ImpossibleTime) }},
 	{"lost", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Lost) }},
 	{"off_model", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OffModel) }},
@@ -121,7 +124,7 @@ const inDays = "a duration in days"
 // levels has the feature level from which all nodes know a name. The other names are older.
 var levels = map[string]uint32{
 	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
-	"order_unknown": feature.Order, "impossible_time": feature.Accounts,
+	"order_unknown": feature.Order, "impossible_time": feature.Accounts, "lacks_step": feature.MissingSteps,
 	inDays: feature.SelectByDays,
 }
 

@@ -166,6 +166,6 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 		OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
 		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
 		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
-		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(),
+		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep,
 	}
 }

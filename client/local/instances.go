@@ -16,7 +16,7 @@ import (
 // InitInstance begins an instance.
 func (e *engine) InitInstance(ctx context.Context, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error) {
 	if err := api.CheckInit(req, nil); err != nil {
-		return nil, e.refuse(ctx, accounts.Refusal{Namespace: req.Namespace, Spec: req.Spec, Instance: req.Id}, err)
+		return nil, e.refuse(ctx, accounts.AsStep(req), err)
 	}
 	return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
 		return api.InitCommand(req, version, refused)
@@ -60,7 +60,7 @@ func (e *engine) beginInstance(ctx context.Context, asked fsm.SpecKey, command f
 // Transition records one step.
 func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) (*spexv1.StepResponse, error) {
 	if err := api.CheckTransition(req, nil); err != nil {
-		return nil, e.refuse(ctx, accounts.Refusal{Namespace: req.Namespace, Spec: req.Spec, Instance: req.Id}, err)
+		return nil, e.refuse(ctx, req, err)
 	}
 	if req.Spec != "" {
 		return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
@@ -77,12 +77,15 @@ func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) 
 	return e.respond(ctx, value.(*fsm.StepResult))
 }
 
-// refuse counts a malformed request, and returns its error.
-func (e *engine) refuse(ctx context.Context, r accounts.Refusal, why error) error {
-	r.Reason = fsm.ReasonOf(why)
+// refuse counts a malformed request, marks its instance, and returns its error.
+func (e *engine) refuse(ctx context.Context, req *spexv1.TransitionRequest, why error) error {
+	r := accounts.Refusal{Namespace: req.Namespace, Spec: req.Spec, Instance: req.Id, Reason: fsm.ReasonOf(why)}
 	if counts := r.Counts(ctx, e.catalog); len(counts) > 0 {
 		// If the count cannot be stored, the next valid request says why.
 		_, _ = e.write(ctx, &statev1.Command{Kind: &statev1.Command_CountRecords{CountRecords: &statev1.CountRecords{Counts: counts}}})
+	}
+	if mark := accounts.MarkOfRefused(req.Namespace, req, r.Reason, nil); mark != nil {
+		_, _ = e.write(ctx, &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: mark}})
 	}
 	return clientError(why)
 }

@@ -26,7 +26,7 @@ export async function loadLinks({ links = [] }, all, signal) {
 }
 
 const wrong = one => one.instance && violates(one.instance);
-const unsure = ({ instance: i, gone }) => i ? ['unknown', 'pending'].includes(styleOf(i)) || i.unchecked_rules.length > 0 || i.order_unknown : !gone;
+const unsure = ({ instance: i, gone }) => i ? ['unknown', 'pending'].includes(styleOf(i)) || i.unchecked_rules.length > 0 || i.order_unknown || i.lacks_step : !gone;
 
 // lookOfLinks returns the class that the linked instances give to the headline of an instance.
 export const lookOfLinks = list => list.some(wrong) ? 'violates' : list.some(unsure) ? 'unknown' : '';

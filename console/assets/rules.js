@@ -13,13 +13,30 @@ export const wordOf = f => f.withdrawn ? 'withdrawn' : f.kind.replace(/^REPORT_K
 
 const looks = {
   broken: ['violates', 'A step did not fulfil the rule'], overdue: ['violates', 'An expected step did not come in time'],
-  unchecked: ['unknown', 'The rule could not be checked. That is neither a pass nor a deviation'],
+  unchecked: ['unknown', 'This could not be checked. That is neither a pass nor a deviation'],
   timeout: ['violates', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'A late step, or a gap in its source, has shown that this does not count'],
 };
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
 
 export const orderUnknown = () => mark('unknown', 'order unknown', 'The order of its steps decides whether it deviates, and the clocks cannot tell');
+
+export const lacksStep = () => mark('unknown', 'lacks a step', 'What the missing step could explain is not checked');
+
+const whyMissing = {
+  refused: 'was refused', dropped: 'was dropped by its client', too_late: 'came too late to take its place', restore: 'may have been lost in a restore',
+};
+
+/**
+ * missingText says which steps an instance lacks.
+ * @param {{missing_steps: {action?: string, reason: string}[]}} i
+ * @returns {string}
+ */
+export function missingText(i) {
+  const steps = i.missing_steps.length ? i.missing_steps : [{ reason: 'too_late' }];
+  const texts = steps.map(m => `${m.action ? JSON.stringify(m.action) : 'a step'} ${whyMissing[m.reason] || 'was lost'}`);
+  return [...new Set(texts)].join(', and ');
+}
 
 // violates reports whether an instance has a violation of any kind.
 export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length);
@@ -28,7 +45,7 @@ export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.ti
 export const findingsOf = i => [
   styleOf(i) && h('small', null, mark(styleOf(i))), i.lost && h('small.violates', null, count(i.lost, 'lost step')),
   ...['broken', 'overdue', 'unchecked'].map(word => i[`${word}_rules`].length && h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', ')))),
-  i.order_unknown && h('small', null, orderUnknown()),
+  i.order_unknown && h('small', null, orderUnknown()), i.lacks_step && h('small', null, lacksStep()),
   i.timed_out && h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out'),
 ].filter(Boolean);
 

@@ -175,6 +175,12 @@ const (
 	// CountedVersion: a step that is judged again after a migration is taken back from the version that has counted it, with its
 	// violation of the run. It does not become forbidden if the version of its time allows it.
 	CountedVersion = 11
+	// MissingSteps: an instance is marked if it lacks a step, and what that step could explain is unchecked.
+	MissingSteps = 11
+	// CloseSteps: the times of close steps of different processes prove no order.
+	CloseSteps = 11
+	// Misdated: a step that is dated before the beginning of its instance passes no other step.
+	Misdated = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -103,10 +103,8 @@ func decodeBatch(body []byte) (*spexv1.TransitionBatchRequest, []*batch.Step, er
 func decodeStep(text gjson.Result) *batch.Step {
 	step := &batch.Step{Request: &spexv1.TransitionRequest{}}
 	if err := (oneDocument{}).decode([]byte(text.Raw), step.Request); err != nil {
-		valid := func(s string) string { return string([]rune(s)) }
-		name := func(field string) string { return valid(text.Get(field).String()) }
-		step.Request = &spexv1.TransitionRequest{Namespace: name("namespace"), Spec: name("spec"), Id: name("id"), RequestId: cmp.Or(name("request_id"), name("requestId"))}
-		step.Err = &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Message: valid(err.Error()), NotApplied: true}
+		step.Request = salvage(text)
+		step.Err = &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Message: string([]rune(err.Error())), NotApplied: true}
 	}
 	step.Request.Namespace = cmp.Or(step.Request.Namespace, api.DefaultNamespace)
 	return step

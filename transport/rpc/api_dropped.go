@@ -8,9 +8,12 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/accounts"
 	"github.com/spexio/spex/internal/wire/callctx"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 const (
@@ -25,13 +28,17 @@ type dropCounter interface {
 	CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error
 }
 
-// countDropped stores the counts of a batch.
+// countDropped stores the counts of a batch, and marks the instances of their steps.
 func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSteps) error {
 	const method = spexv1.InstanceService_TransitionBatch_FullMethodName
 	if len(counts) > maxDroppedRuns {
 		return api.OverLimit("dropped", fmt.Sprintf("has %d counts, the limit is %d", len(counts), maxDroppedRuns), "send several batches")
 	}
+	var marks []*statev1.RefuseStep
 	for _, dropped := range counts {
+		if len(marks)+len(dropped.Steps) > spec.MaxBatch {
+			return api.OverLimit("dropped.steps", fmt.Sprintf("has more than %d steps in all", spec.MaxBatch), "send several batches")
+		}
 		if dropped.Count > maxDroppedSteps {
 			return api.OverLimit("dropped.count", fmt.Sprintf("is %d, the limit is %d", dropped.Count, maxDroppedSteps), "begin a new run")
 		}
@@ -47,6 +54,10 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 		if err := counter.CountDropped(callctx.WithLimits(ctx, caller.Limits(method)), dropped); err != nil {
 			return err
 		}
+		for _, step := range dropped.Steps {
+			marks = append(marks, accounts.MarkOfDropped(dropped.Namespace, step, caller.Limits(method).In(dropped.Namespace)))
+		}
 	}
+	s.markMissing(ctx, marks)
 	return nil
 }

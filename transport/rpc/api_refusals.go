@@ -3,11 +3,14 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/node/batch"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -17,36 +20,56 @@ type refusalCounter interface {
 	CountRefusal(ctx context.Context, r accounts.Refusal)
 }
 
-// reported is a step or a beginning.
-type reported interface {
-	GetNamespace() string
-	GetSpec() string
-	GetId() string
+// missingMarker is a Backend that marks the instances which lack a step.
+type missingMarker interface {
+	MarkMissing(ctx context.Context, marks []*statev1.RefuseStep)
 }
 
-// countRefusal counts a request that no shard will see. A caller that may not write in a namespace cannot change its list either.
-func (s *apiServer) countRefusal(ctx context.Context, req reported, why typesv1.Reason) {
-	if step, ok := req.(*spexv1.TransitionRequest); ok && step.GetReading() != nil { // spex ingest counts its own refusals
-		return
-	}
+// noteRefused counts steps that no shard will see, and marks their instances. A caller that may not write in a namespace can change
+// neither its list nor its instances.
+func (s *apiServer) noteRefused(ctx context.Context, steps []*batch.Step) {
+	caller := guard.From(ctx)
+	limits := caller.Limits(spexv1.InstanceService_Transition_FullMethodName)
 	counter, counts := s.backend.(refusalCounter)
-	namespace := cmp.Or(req.GetNamespace(), api.DefaultNamespace)
-	if counts && guard.From(ctx).MayWrite(namespace) {
-		counter.CountRefusal(ctx, accounts.Refusal{Namespace: namespace, Spec: req.GetSpec(), Instance: req.GetId(), Reason: why})
+	var marks []*statev1.RefuseStep
+	for _, st := range steps {
+		req, why := st.Request, st.Err.GetReason()
+		namespace := cmp.Or(req.GetNamespace(), api.DefaultNamespace)
+		if !caller.MayWrite(namespace) {
+			continue
+		}
+		if counts && req.GetReading() == nil { // spex ingest counts its own refusals
+			counter.CountRefusal(ctx, accounts.Refusal{Namespace: namespace, Spec: req.GetSpec(), Instance: req.GetId(), Reason: why})
+		}
+		marks = append(marks, accounts.MarkOfRefused(namespace, req, why, limits.In(namespace)))
+	}
+	s.markMissing(ctx, marks)
+}
+
+// markMissing stores the marks that are not nil.
+func (s *apiServer) markMissing(ctx context.Context, marks []*statev1.RefuseStep) {
+	marks = slices.DeleteFunc(marks, func(m *statev1.RefuseStep) bool { return m == nil })
+	if marker, ok := s.backend.(missingMarker); ok && len(marks) > 0 {
+		marker.MarkMissing(ctx, marks)
 	}
 }
 
-// refuseWhole counts the steps or the beginning in a request of any kind that is refused as a whole. It returns err.
+// noteAllRefused is noteRefused for steps that are refused for the same reason.
+func (s *apiServer) noteAllRefused(ctx context.Context, why typesv1.Reason, requests ...*spexv1.TransitionRequest) {
+	steps := batch.Of(requests...)
+	batch.Fail(steps, &typesv1.ErrorDetail{Reason: why})
+	s.noteRefused(ctx, steps)
+}
+
+// refuseWhole notes the steps or the beginning in a request of any kind that is refused as a whole. It returns err.
 func (s *apiServer) refuseWhole(ctx context.Context, req any, err error) error {
 	switch req := req.(type) {
 	case *spexv1.InitInstanceRequest:
-		s.countRefusal(ctx, req, fsm.ReasonOf(err))
+		s.noteAllRefused(ctx, fsm.ReasonOf(err), accounts.AsStep(req))
 	case *spexv1.TransitionRequest:
-		s.countRefusal(ctx, req, fsm.ReasonOf(err))
+		s.noteAllRefused(ctx, fsm.ReasonOf(err), req)
 	case *spexv1.TransitionBatchRequest:
-		for _, step := range req.GetTransitions() {
-			s.countRefusal(ctx, step, fsm.ReasonOf(err))
-		}
+		s.noteAllRefused(ctx, fsm.ReasonOf(err), req.GetTransitions()...)
 	}
 	return err
 }
@@ -60,7 +83,5 @@ func (s *apiServer) countUnreadable(ctx context.Context, steps []*spexv1.Transit
 	if err != nil {
 		return
 	}
-	for _, step := range steps {
-		s.countRefusal(ctx, step, typesv1.Reason_REASON_INVALID_ARGUMENT)
-	}
+	s.noteAllRefused(ctx, typesv1.Reason_REASON_INVALID_ARGUMENT, steps...)
 }

@@ -84,12 +84,7 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 		}
 	}
 	ctx = callctx.WithLimits(ctx, caller.Limits(method)) // the grants may have changed since a stream began
-	refused := func(steps []*batch.Step) {
-		for _, st := range steps {
-			s.countRefusal(ctx, st.Request, st.Err.GetReason())
-		}
-		finish(steps)
-	}
+	var refused []*batch.Step
 	steps = batch.Sift(steps, func(st *batch.Step) *typesv1.ErrorDetail {
 		st.Nameless = lacksRequestID(st.Request)
 		err := api.CheckTransition(st.Request, s.opts.NewRequestID)
@@ -103,7 +98,13 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 			return detailFor(err)
 		}
 		return nil
-	}, refused)
+	}, func(out []*batch.Step) { refused = out })
+	if len(refused) > 0 {
+		defer func() { // the mark of a step must follow the earlier steps of its instance
+			s.noteRefused(ctx, refused)
+			finish(refused)
+		}()
+	}
 	if len(steps) == 0 {
 		return false
 	}

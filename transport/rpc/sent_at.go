@@ -81,6 +81,11 @@ func correctTimes(req any, c clockCorrection) {
 		for _, step := range r.Transitions {
 			correctTimes(step, c)
 		}
+		for _, dropped := range r.Dropped {
+			for _, step := range dropped.GetSteps() {
+				step.EventTime = moved(step.EventTime, c.by)
+			}
+		}
 	}
 }
 

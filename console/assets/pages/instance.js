@@ -8,7 +8,7 @@ import { actionNoun } from '../steptext.js';
 import { dataOf, finding, historyOf, isSetAside, shownSteps, timeOf, toRule, violatedBy } from '../history.js';
 import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
-import { orderUnknown, ruleMark, wordOf } from '../rules.js';
+import { lacksStep, missingText, orderUnknown, ruleMark, wordOf } from '../rules.js';
 
 export const title = ({ path }) => path[1];
 const page = 300;
@@ -35,7 +35,7 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
   const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? ', ' : null, toRule(i.spec, i.spec_version, rule)]), '. '] : null;
   const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
   const timedOut = i.timed_out || steps.some(s => s.timed_out), wrong = timedOut || badges.length || i.lost || i.broken_rules.length || i.overdue_rules.length;
-  const linked = lookOfLinks(links), unchecked = i.unchecked_rules.length || i.order_unknown;
+  const linked = lookOfLinks(links), unchecked = i.unchecked_rules.length || i.order_unknown || i.lacks_step;
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
@@ -43,7 +43,8 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
       rowsBreak ? [mark('violates', 'Existing rows break a rule', 'Rows that were there before Spex saw them change'), '. '] : null,
       styleOf(i) && (odd || !rowsBreak) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !wrong && !unchecked ? linked ? 'Its own steps are ok. ' : 'Each step of its history is ok. ' : null,
       timedOut ? [ruleMark('timeout', i.timed_out ? 'overdue' : 'timeout'), i.timed_out ? ': it has timed out. ' : ' at an earlier step. '] : null,
-      i.order_unknown ? [orderUnknown(), ': it is not checked. Its steps are correct as they arrived, but not by their event times, which are too close to trust. '] : null,
+      i.order_unknown ? [orderUnknown(), ': it is not checked. Its steps are correct in the order shown, but not by their event times, which are too close to trust. '] : null,
+      i.lacks_step ? [lacksStep(), `: ${missingText(i)}. What that could explain is not checked. `] : null,
       ['broken', 'overdue', 'unchecked'].map(rules), i.lost ? [mark('violates', count(i.lost, 'lost step'), 'A held step could not be applied'), '. '] : null,
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.', aboutLinks(links)]),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,

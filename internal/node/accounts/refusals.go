@@ -132,14 +132,16 @@ func (r *Refusals) takePending() []*statev1.CountedRecords {
 }
 
 // Run stores refusals until ctx ends.
-func (r *Refusals) Run(ctx context.Context) {
+func (r *Refusals) Run(ctx context.Context) { storeWhenWoken(ctx, r.wake, r.Store) }
+
+func storeWhenWoken(ctx context.Context, wake signal.Wake, store func(context.Context)) {
 	for {
 		select {
-		case <-r.wake:
+		case <-wake:
 		case <-ctx.Done():
 			return
 		}
-		r.Store(ctx)
+		store(ctx)
 		if signal.Sleep(ctx, storeEvery) != nil {
 			return
 		}

@@ -103,3 +103,12 @@ func replace(involved *statev1.Involvements, old, next *statev1.Involvement) *st
 	}
 	return &statev1.Involvements{List: list}
 }
+
+// Unfold returns involvements in which up to limit further findings of a deviation have charges of their own, so that each can be
+// withdrawn. They have no step, and the release of the first finding.
+func Unfold(involved *statev1.Involvements, deviation string, limit uint64) *statev1.Involvements {
+	old := Find(involved, deviation)
+	n := min(old.Further, limit)
+	further := slices.Repeat([]*statev1.Charge{{Happened: Since(old), Release: old.Charges[0].Release}}, int(n))
+	return replace(involved, old, &statev1.Involvement{Deviation: deviation, Charges: slices.Concat(old.Charges, further), Further: old.Further - n})
+}

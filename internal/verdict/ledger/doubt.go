@@ -15,4 +15,8 @@ type Doubt struct {
 	Unreported []string
 	// TimedOut is set if the instances have stayed in their state for too long, TimeoutUnreported if that certainly has no entry.
 	TimedOut, TimeoutUnreported bool
+	// Excused is set if a missing step could explain a finding, and Restored if the instances were under way in a restored backup.
+	Excused, Restored bool
+	// RestoreTime is when the last restore ended, in Unix nanoseconds.
+	RestoreTime int64
 }

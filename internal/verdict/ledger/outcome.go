@@ -38,6 +38,8 @@ const (
 	Dropped
 	// ShardLost counts the restores that lacked the newest data of a shard, so no account has it.
 	ShardLost
+	// LacksStep counts the instances with a finding that a missing step could explain, so no account has it.
+	LacksStep
 )
 
 // A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
@@ -70,7 +72,7 @@ var outcomeNames = map[Outcome]string{
 	OrderUnknown: "order_unknown", TooLate: "too_late", DataDiffers: "data_differs", Held: "held", LostStep: "lost", NoEarlierState: "no_earlier_state", Gap: "gap",
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
-	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost",
+	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

@@ -99,6 +99,12 @@ func (s Stamp) Sender() *typesv1.Sender {
 	return &typesv1.Sender{Service: f.Service, Release: f.Release, Replica: f.Replica}
 }
 
+// SameProcess reports whether nothing tells the senders of two steps apart.
+func (s Stamp) SameProcess(other Stamp) bool {
+	f, o := s.Fields(), other.Fields()
+	return f.Service == o.Service && f.Replica == o.Replica
+}
+
 // Transaction returns nil if the stamp names no transaction.
 func (s Stamp) Transaction() *typesv1.Transaction {
 	f := s.Fields()

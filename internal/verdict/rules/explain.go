@@ -23,6 +23,9 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	}
 	name, within := strconv.Quote(f.Rule)+r.forKey(f.Key), spec.FormatDuration(f.Within.AsDuration())
 	switch gap := f.Withdrawn && f.Reason == noTotals; {
+	case f.Reason == MissingStep && !(f.Withdrawn && f.Kind == Unchecked):
+		f.Explanation = explainMissing(f, id, name)
+		return f
 	case f.Revised:
 		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the steps were judged again, in the order in which they happened."
 		return f
@@ -33,7 +36,7 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	case f.Withdrawn && f.Reason == ambiguous:
 		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: a step that happened within %s of step %d %q may be the expected one.", id, name, within, f.Seq, f.Action)
 	case f.Reason == ImpossibleTime:
-		f.Explanation = fmt.Sprintf("The event time of step %d %q of %q is after its arrival, or before the step that opened its deadline. Check the clock and the time zone of its sender, and which field it sends.", f.Seq, f.Action, id)
+		f.Explanation = fmt.Sprintf("The event time of step %d %q of %q is after its arrival, before its instance began, or before the step that opened its deadline. Check the clock and the time zone of its sender, and which field it sends.", f.Seq, f.Action, id)
 	case f.Withdrawn && f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: the next step arrived late, but happened within %s.", id, strings.Join(f.Key, ""), within)
 	case f.Withdrawn:

@@ -34,7 +34,7 @@ func (s *Set) Reported(state *statev1.RuleState) (list []*typesv1.Finding) {
 }
 
 // Miss is for a step that is not judged, and that had one of the actions in Maybe. Their totals become unknown, and the deadlines
-// that the step may have met are dropped.
+// that the step may have met are dropped. From feature.MissingSteps on, Step.Lacks takes its place.
 func (s *Set) Miss(state *statev1.RuleState, st *Step) Result {
 	c := s.begin(state, st)
 	for _, action := range st.Maybe {

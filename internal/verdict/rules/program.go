@@ -148,7 +148,7 @@ func (in *instruction) unary(v value) value {
 	case in.Op == "has" && (v.unknown.reason == missing || v.unknown.reason == noStep):
 		return truth(false)
 	case v.unknown != nil:
-		return v
+		return v.unbounded()
 	case in.Op == "!":
 		return truth(v == truth(false))
 	case in.Op == "neg":
@@ -161,8 +161,8 @@ func combine(op string, a, b value) value {
 	if decides := truth(op == "||"); (op == "||" || op == "&&") && (a == decides || b == decides) {
 		return decides
 	}
-	if why := cmp.Or(a.unknown, b.unknown); why != nil {
-		return value{unknown: why}
+	if a.unknown != nil || b.unknown != nil {
+		return combineUnknown(op, a, b)
 	}
 	switch order := cmp.Or(a.n.compare(b.n), strings.Compare(a.text, b.text)); op {
 	case "+":
@@ -194,7 +194,7 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 		if in.operands > 0 || in.Op == "const" {
 			continue
 		}
-		if v := in.operand(st, totals); v.unknown != nil {
+		if v := in.operand(st, totals); v.unknown != nil && !v.unknown.atLeast {
 			list = append(list, unknownOperand)
 		} else {
 			list = append(list, shortened(v.format(in.Type)))
@@ -206,7 +206,11 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 // FalseFor reports whether a condition is false if its operands have the first values of a finding, and returns the other values.
 // fits is false if there are too few values, or one is of another type.
 func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, rest []string, fits bool) {
-	code := load(condition).code
+	return falseFor(load(condition).code, values, func(string) string { return "" })
+}
+
+// falseFor is FalseFor for code that it may change. lacks is Step.Lacks.
+func falseFor(code []instruction, values []string, lacks func(action string) string) (isFalse bool, rest []string, fits bool) {
 	for i, in := range code {
 		if in.operands > 0 || in.Op == "const" {
 			continue
@@ -222,6 +226,9 @@ func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, 
 			v = value{unknown: &cause{reason: unseen}}
 		case !valid:
 			return false, nil, false
+		}
+		if in.Action != "" {
+			v = withMissing(in.Instruction, v, lacks(in.Action))
 		}
 		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{v}}
 		values = values[1:]

@@ -143,6 +143,8 @@ type Step struct {
 	PastFollows bool
 	// Alongside, if not nil, returns the earlier steps of the same transaction that may as well have come after this one.
 	Alongside func() []Step
+	// Lacks, if not nil, returns why an earlier step with an action may be missing, or "".
+	Lacks func(action string) (reason string)
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
 }

@@ -25,6 +25,8 @@ type cause struct {
 	reason      typesv1.UncheckedReason
 	field, text string
 	seq         uint64
+	// atLeast is set if the value is a number, and no less than its field n.
+	atLeast bool
 }
 
 const (

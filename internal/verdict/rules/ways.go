@@ -37,6 +37,14 @@ func (g *Graph) Into(state string) (list []model.Transition) {
 	return list
 }
 
+// OutOf returns the transitions that begin in a state, with its loops.
+func (g *Graph) OutOf(state string) (list []model.Transition) {
+	for _, i := range g.exits[state] {
+		list = append(list, g.edges[i])
+	}
+	return list
+}
+
 // MayReturn reports whether an instance may leave a state and come back. It may if the graph lacks the state.
 func (g *Graph) MayReturn(state string) bool {
 	ways := g.ways(walk{from: state, to: state})

@@ -23,6 +23,8 @@ type Step struct {
 	Tolerance int64
 	// Doubt is how far that clock may be behind in addition, since the request of the step seemed old.
 	Doubt int64
+	// Misdated is set if Time cannot be true. The step then stays behind the steps with true times that arrived before it.
+	Misdated bool
 	// Choice departs from the order by time.
 	Choice Choice
 }
@@ -38,6 +40,11 @@ const (
 	Last
 	// Later puts a step at the end of its Doubt.
 	Later
+	// Overtaken marks a step that stands behind a close step which the times put after it. Arrange disregards it.
+	Overtaken
+
+	// AgainstTimes has the choices for which the times are no evidence.
+	AgainstTimes = AsArrived | Later | Overtaken
 )
 
 // Follows reports whether there is proof that a step happened after another one, whatever their times say. arrivedLater is set if
@@ -46,8 +53,10 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 	switch {
 	case slices.Contains(s.Causes, o.Seq):
 		return true
-	case slices.Contains(o.Causes, s.Seq), s.Source == 0, s.Source != o.Source:
+	case slices.Contains(o.Causes, s.Seq):
 		return false
+	case s.Source == 0, s.Source != o.Source:
+		return s.Misdated && !o.Misdated && arrivedLater
 	case s.Versioned && o.Versioned && s.Version != o.Version:
 		return slices.Compare(s.Version[:], o.Version[:]) > 0
 	}

@@ -46,6 +46,8 @@ const (
 	DataDiffers    = "data_differs"
 	Dropped        = "dropped"
 	OrderUnknown   = "order_unknown"
+	LacksStep      = "lacks_step"
+	Restored       = "restored"
 	Unsettled      = "unsettled"
 )
 
@@ -127,7 +129,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLeavingOut(f.Watermarks), f.uncheckedOutcomes(req, now))
 	unchecked := f.uncheckedRules(req, resp.Checked)
 	for _, c := range resp.Checked {
-		list = append(list, f.timeSpots(c.Spec, req)...)
+		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req))
 		newest := f.Specs[c.Spec].newest()
 		if c.Held > 0 {
 			add(Held, "", c.Held, "Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step")).Where = "held > 0"

@@ -56,6 +56,7 @@ var lives = map[string]life{
 	Upgrade:     {groupCluster, nil, "This line ends when the upgrade is finished."},
 	LogAhead:    {groupCluster, nil, "This line ends when the clock reaches the time in the log."},
 	ShardLost:   {groupCluster, ofEvents, "From your own records, report only the steps that the histories lack, with their original times. A mark covers only the losses so far."},
+	Restored:    {groupCluster, ofEvents, "You can report the lost steps from your own records, with their original times. This line ends when its instances are gone."},
 	Unaccounted: {groupCluster, ofEvents, "This is a fault of Spex: please report it."},
 
 	SourceBehind:  {groupSource, ofCondition, "This line ends when the source has caught up, or is released."},
@@ -72,6 +73,7 @@ var lives = map[string]life{
 	RuleUnchecked:  {groupReporter, ofEvents, endsWithInstances + ", or when the rule changes."},
 	ImpossibleTime: {groupReporter, ofEvents, "Check the clocks and time zones of your reporters. " + endsWithInstances + "."},
 	OrderUnknown:   {groupReporter, ofEvents, "This line ends when its instances are gone."},
+	LacksStep:      {groupReporter, ofEvents, "'spex instance get' names the step. This line ends when the steps are sent again and take their place, or when its instances are gone."},
 	NoSteps:        {groupReporter, ofCondition, "This line ends with the next step, or when you delete the specification."},
 
 	OlderVersion: {groupSpecification, ofCondition, "This line ends when these instances are migrated, have finished or are gone."},
@@ -100,6 +102,8 @@ func identify(b *spexv1.BlindSpot) {
 		// Nobody can know a gap before it has happened, so the next gap makes a new line.
 		l.marks, l.remedy = ofEvents, "What happened in a gap cannot be read again. A mark covers only the gaps so far."
 		reason += strconv.FormatUint(b.Count, 10)
+	case b.Kind == Restored: // each restore makes a new line
+		reason = b.LastTime.AsTime().Format(time.RFC3339)
 	case b.Kind == ShardLost:
 		reason = strconv.FormatUint(b.Count, 10)
 	case b.Kind == Refused && slices.Contains(malformed, reason):

@@ -1,8 +1,10 @@
 package triage
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -49,6 +51,13 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		if d.OrderUnknown {
 			doubt(OrderUnknown, "", true)
 		}
+		if d.Excused {
+			doubt(LacksStep, "", true)
+		}
+		if d.Restored {
+			doubt(Restored, "", true)
+			part(inDoubt, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
+		}
 		for _, rule := range d.Unreported {
 			part(unrecorded, d.Spec, rule, "").Count += d.Instances
 		}
@@ -79,9 +88,26 @@ func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
 	return sum
 }
 
+// restoredSpots returns the blind spot for the instances of a specification that a restore has marked, if there are any.
+func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
+	for _, part := range f.BlindSpots {
+		if part.Kind == inDoubt && part.Reason == Restored && part.Spec == spec {
+			b.Count += part.Instances
+			b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.LastTime)))
+		}
+	}
+	if b.Count == 0 || nanos(b.LastTime) < nanos(req.GetSince()) {
+		return nil
+	}
+	b.Text = fmt.Sprintf("The restore at %s has lost the steps since its backup: %s under way may lack a step.",
+		b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"), wording.Count(b.Count, "instance"))
+	return []*spexv1.BlindSpot{b}
+}
+
 // hasEnded reports whether a blind spot is about instances, none of which is in doubt any more.
 func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
-	ofInstances := b.Kind == RuleUnchecked || b.Kind == ImpossibleTime || b.Kind == OrderUnknown
+	ofInstances := slices.Contains([]string{RuleUnchecked, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
 	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
 	if !ofInstances || asksForThePast || !f.KnowsDoubts {
 		return false

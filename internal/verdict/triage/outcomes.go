@@ -35,7 +35,7 @@ func OutcomePart(e *ledger.Entry, now time.Time) *spexv1.BlindSpot {
 		b.Kind, b.Reporter, b.Reason = Refused, e.Reporter, name
 	case sourceLosses[name].did != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
-	case droppedTexts[name] != "" || name == OrderUnknown || name == ShardLost:
+	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost:
 		b.Kind = name
 	default:
 		b.Kind = Unaccounted
@@ -73,9 +73,9 @@ func lastStanding(e *ledger.Entry) int64 {
 // droppedTexts has the text for the steps that the shards have dropped, by kind.
 var droppedTexts = map[string]string{
 	OutOfOrder:    "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'.",
-	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, and give each an event time.",
+	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, give each an event time, and use 'model: specification'.",
 	DataDiffers:   "A service and a source have told of %s with different data. Spex has checked the values of only one of them: let both send the same.",
-	Dropped:       "Clients have dropped %s, for example because a queue was full. Their instances may seem to deviate.",
+	Dropped:       "Clients have dropped %s, for example because a queue was full. If a client has not named their instances, these may seem to deviate.",
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",
@@ -121,7 +121,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		return sums[name]
 	}
 	for _, part := range f.BlindSpots {
-		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown, ShardLost}, part.Kind) {
+		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown, LacksStep, ShardLost}, part.Kind) {
 			continue
 		}
 		sum := sumOf(part)
@@ -182,11 +182,14 @@ func describeOutcome(b *spexv1.BlindSpot) {
 	switch b.Kind {
 	case OrderUnknown:
 		b.Where = "order_unknown"
-		b.Text = fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are closer than clock_tolerance, "+
-			"lie before the beginning, or come from a clock that may be slow. Check your clocks, lower clock_tolerance if they agree, give the beginning an event time, "+
-			"or let each step name its cause with 'after'.", wording.Count(b.Count, "instance"))
+		b.Text = fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are too close to prove an order, "+
+			"or come from a clock that may be wrong. To give evidence, send the row's 'version' with each step, or let each step name its cause with 'after'. "+
+			"Also check your clocks, and lower clock_tolerance if they agree.", wording.Count(b.Count, "instance"))
+	case LacksStep:
+		b.Where = "lacks_step"
+		b.Text = fmt.Sprintf("A missing step could explain a finding of %s, so that finding is unchecked.", wording.Count(b.Count, "instance"))
 	case ShardLost:
-		b.Text = "Steps and their findings were lost with a shard, and instances that lack a step may seem to deviate. " + b.Text
+		b.Text = "Steps and their findings were lost with a shard. " + b.Text
 	case Refused:
 		name := strings.ToUpper(b.Reason)
 		why := cmp.Or(refusalTexts[typesv1.Reason(typesv1.Reason_value["REASON_"+name])], "the error was "+name)

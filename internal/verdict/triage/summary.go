@@ -195,6 +195,10 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " dropped as out of order"
 		case OrderUnknown:
 			clause = wording.Count(count, "instance") + " with steps in an unknown order"
+		case LacksStep:
+			clause = wording.Count(count, "instance") + " with a missing step"
+		case Restored:
+			clause = wording.Count(count, "instance") + " under way at a restore"
 		case Unsettled:
 			clause = "new findings have not settled"
 		case MaybeErased:

@@ -596,7 +596,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -1897,7 +1897,9 @@ type DroppedSteps struct {
 	// A random number that the client picks at its start.
 	Run uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
 	// All dropped steps of the run, so that a repeated request counts once. Up to 2^40.
-	Count         uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// Dropped steps that Spex has not been told of yet, so that it marks their instances. Up to 1,000 in a batch. Idempotent.
+	Steps         []*MissingStep `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1953,6 +1955,93 @@ func (x *DroppedSteps) GetCount() uint64 {
 	return 0
 }
 
+func (x *DroppedSteps) GetSteps() []*MissingStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// MissingStep is a step that has happened, and is in no history. A finding that it could explain is unchecked.
+type MissingStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only in requests: the instance, and the request id that the step had.
+	Id        string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	RequestId string `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Empty if it is unknown, and "__initialisation__" for a beginning.
+	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// Only in responses: "refused", "dropped", "too_late", "lost", or "restore" for all that happened after a backup.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissingStep) Reset() {
+	*x = MissingStep{}
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissingStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissingStep) ProtoMessage() {}
+
+func (x *MissingStep) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
+func (*MissingStep) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *MissingStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MissingStep) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *MissingStep) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *MissingStep) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
+	}
+	return nil
+}
+
+func (x *MissingStep) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type TransitionResult struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1967,7 +2056,7 @@ type TransitionResult struct {
 
 func (x *TransitionResult) Reset() {
 	*x = TransitionResult{}
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2068,7 @@ func (x *TransitionResult) String() string {
 func (*TransitionResult) ProtoMessage() {}
 
 func (x *TransitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2081,7 @@ func (x *TransitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionResult.ProtoReflect.Descriptor instead.
 func (*TransitionResult) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TransitionResult) GetRequestId() string {
@@ -2053,7 +2142,7 @@ type TransitionBatchResponse struct {
 
 func (x *TransitionBatchResponse) Reset() {
 	*x = TransitionBatchResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2154,7 @@ func (x *TransitionBatchResponse) String() string {
 func (*TransitionBatchResponse) ProtoMessage() {}
 
 func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2167,7 @@ func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionBatchResponse.ProtoReflect.Descriptor instead.
 func (*TransitionBatchResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TransitionBatchResponse) GetResults() []*TransitionResult {
@@ -2100,7 +2189,7 @@ type CallsRequest struct {
 
 func (x *CallsRequest) Reset() {
 	*x = CallsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2201,7 @@ func (x *CallsRequest) String() string {
 func (*CallsRequest) ProtoMessage() {}
 
 func (x *CallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2214,7 @@ func (x *CallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsRequest.ProtoReflect.Descriptor instead.
 func (*CallsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CallsRequest) GetCalls() []*Call {
@@ -2159,7 +2248,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2260,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2273,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Call) GetTag() uint64 {
@@ -2276,7 +2365,7 @@ type CallsResponse struct {
 
 func (x *CallsResponse) Reset() {
 	*x = CallsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2377,7 @@ func (x *CallsResponse) String() string {
 func (*CallsResponse) ProtoMessage() {}
 
 func (x *CallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2390,7 @@ func (x *CallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsResponse.ProtoReflect.Descriptor instead.
 func (*CallsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CallsResponse) GetAnswers() []*Answer {
@@ -2334,7 +2423,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2346,7 +2435,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2359,7 +2448,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Answer) GetTag() uint64 {
@@ -2458,7 +2547,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2559,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2572,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Routes) GetRanges() []*SlotRange {
@@ -2510,7 +2599,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2611,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2624,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SlotRange) GetFirstSlot() uint32 {
@@ -2565,7 +2654,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2666,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2679,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetInstanceRequest) GetNamespace() string {
@@ -2672,14 +2761,17 @@ type Instance struct {
 	MoreLinks bool `protobuf:"varint,621,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
 	// The instance is not checked: it deviates by the event times, but only by steps within the clock tolerance that arrived in a
 	// correct order.
-	OrderUnknown  bool `protobuf:"varint,700,opt,name=order_unknown,json=orderUnknown,proto3" json:"order_unknown,omitempty"`
+	OrderUnknown bool `protobuf:"varint,700,opt,name=order_unknown,json=orderUnknown,proto3" json:"order_unknown,omitempty"`
+	// The instance is not fully checked: a step is missing, or came too late to take its place.
+	LacksStep     bool           `protobuf:"varint,1100,opt,name=lacks_step,json=lacksStep,proto3" json:"lacks_step,omitempty"`
+	MissingSteps  []*MissingStep `protobuf:"bytes,1101,rep,name=missing_steps,json=missingSteps,proto3" json:"missing_steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2783,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2796,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Instance) GetNamespace() string {
@@ -2931,6 +3023,20 @@ func (x *Instance) GetOrderUnknown() bool {
 	return false
 }
 
+func (x *Instance) GetLacksStep() bool {
+	if x != nil {
+		return x.LacksStep
+	}
+	return false
+}
+
+func (x *Instance) GetMissingSteps() []*MissingStep {
+	if x != nil {
+		return x.MissingSteps
+	}
+	return nil
+}
+
 // Expectation is a deadline of a rule whose step has not come.
 type Expectation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2947,7 +3053,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3065,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3078,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Expectation) GetRule() string {
@@ -3059,7 +3165,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3177,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3190,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -3276,7 +3382,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3394,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3407,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -3348,7 +3454,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3466,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3479,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -3442,7 +3548,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3560,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3573,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -3552,7 +3658,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3670,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,7 +3683,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -3667,7 +3773,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3785,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3798,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -3730,7 +3836,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +3848,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +3861,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3828,7 +3934,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3946,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3959,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -3897,7 +4003,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4015,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4028,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -3971,7 +4077,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4089,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4102,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -4069,7 +4175,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4187,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4200,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -4164,7 +4270,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4282,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4295,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -4246,7 +4352,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4364,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4377,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4419,7 +4525,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4537,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4550,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -4479,7 +4585,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4597,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4610,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -4536,7 +4642,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4548,7 +4654,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4561,7 +4667,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -4618,7 +4724,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4630,7 +4736,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4749,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -4717,7 +4823,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4729,7 +4835,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4742,7 +4848,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -4790,7 +4896,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4802,7 +4908,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4815,7 +4921,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -4841,7 +4947,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4959,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +4972,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -4885,7 +4991,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4897,7 +5003,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +5016,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -4942,7 +5048,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4954,7 +5060,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4967,7 +5073,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -5051,7 +5157,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5063,7 +5169,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5076,7 +5182,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5107,7 +5213,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5119,7 +5225,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5132,7 +5238,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5185,7 +5291,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5197,7 +5303,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5210,7 +5316,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5275,7 +5381,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5287,7 +5393,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5300,7 +5406,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5356,7 +5462,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5368,7 +5474,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5381,7 +5487,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5411,7 +5517,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5529,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5542,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -5477,7 +5583,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5595,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5608,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -5561,7 +5667,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5573,7 +5679,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5586,7 +5692,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -5626,7 +5732,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5638,7 +5744,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5651,7 +5757,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -5700,7 +5806,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5712,7 +5818,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5725,7 +5831,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -5764,7 +5870,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5882,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5895,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -5830,7 +5936,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5948,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5961,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -5882,7 +5988,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +6000,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +6013,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -5969,7 +6075,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6087,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6100,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6152,7 +6258,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6164,7 +6270,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6177,7 +6283,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6211,7 +6317,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6223,7 +6329,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6236,7 +6342,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6293,7 +6399,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6305,7 +6411,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6318,7 +6424,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6370,7 +6476,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6382,7 +6488,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6395,7 +6501,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Triage) GetState() string {
@@ -6512,7 +6618,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6630,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6537,7 +6643,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Checked) GetSpec() string {
@@ -6629,7 +6735,7 @@ type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6665,7 +6771,7 @@ type BlindSpot struct {
 	// The newest cases, and when the cluster received the last one.
 	Occurrences []*Occurrence          `protobuf:"bytes,58,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
 	LastTime    *timestamppb.Timestamp `protobuf:"bytes,59,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	// For "rule_unchecked", "impossible_time" and "order_unknown": how many instances are still in doubt.
+	// For "rule_unchecked", "impossible_time", "order_unknown", "lacks_step" and "restored": how many instances are still in doubt.
 	Instances     uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6673,7 +6779,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6685,7 +6791,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6698,7 +6804,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -6885,7 +6991,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6897,7 +7003,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6910,7 +7016,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Account) GetSpec() string {
@@ -7001,7 +7107,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7013,7 +7119,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7026,7 +7132,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7185,7 +7291,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7197,7 +7303,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7210,7 +7316,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -7535,7 +7641,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7547,7 +7653,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7560,7 +7666,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -7616,7 +7722,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7628,7 +7734,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7641,7 +7747,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -7721,7 +7827,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +7839,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +7852,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -7797,7 +7903,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7809,7 +7915,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7822,7 +7928,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -7906,7 +8012,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7918,7 +8024,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7931,7 +8037,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -7988,7 +8094,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8000,7 +8106,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8013,7 +8119,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8055,7 +8161,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8067,7 +8173,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8080,7 +8186,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8152,7 +8258,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8164,7 +8270,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8177,7 +8283,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8279,7 +8385,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8291,7 +8397,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8304,7 +8410,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8347,7 +8453,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8359,7 +8465,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8372,7 +8478,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8405,7 +8511,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8417,7 +8523,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8430,7 +8536,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -8486,7 +8592,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8498,7 +8604,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8511,7 +8617,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -8575,7 +8681,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8587,7 +8693,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8600,7 +8706,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GraphState) GetName() string {
@@ -8674,7 +8780,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8686,7 +8792,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8699,7 +8805,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -8770,7 +8876,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8782,7 +8888,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8795,7 +8901,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -8838,7 +8944,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8850,7 +8956,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8863,7 +8969,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -8964,7 +9070,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8976,7 +9082,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8989,7 +9095,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9106,7 +9212,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9118,7 +9224,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9131,7 +9237,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9181,7 +9287,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9193,7 +9299,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9206,7 +9312,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9246,7 +9352,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9364,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9377,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9326,7 +9432,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9444,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9457,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9401,7 +9507,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9413,7 +9519,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9426,7 +9532,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -9595,7 +9701,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +9713,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +9726,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -9729,7 +9835,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9741,7 +9847,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9754,7 +9860,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -9856,7 +9962,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9868,7 +9974,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9881,7 +9987,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -9999,7 +10105,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10011,7 +10117,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10024,7 +10130,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10072,7 +10178,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10084,7 +10190,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10097,7 +10203,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10136,7 +10242,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10148,7 +10254,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10161,7 +10267,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 type GetVersionResponse struct {
@@ -10186,7 +10292,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10198,7 +10304,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10211,7 +10317,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10301,7 +10407,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10313,7 +10419,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10326,7 +10432,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10379,7 +10485,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10391,7 +10497,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10404,7 +10510,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 type GetSettingsResponse struct {
@@ -10418,7 +10524,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10430,7 +10536,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10443,7 +10549,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10476,7 +10582,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10488,7 +10594,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10501,7 +10607,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -10559,7 +10665,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10571,7 +10677,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10584,7 +10690,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -10628,7 +10734,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10640,7 +10746,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10653,7 +10759,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -10719,7 +10825,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10731,7 +10837,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10744,7 +10850,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -10783,7 +10889,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10795,7 +10901,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10808,7 +10914,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 type GetPlanResponse struct {
@@ -10835,7 +10941,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10847,7 +10953,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10860,7 +10966,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -10930,7 +11036,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10942,7 +11048,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10955,7 +11061,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -10985,7 +11091,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10997,7 +11103,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11010,7 +11116,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11054,7 +11160,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11066,7 +11172,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11079,7 +11185,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11114,7 +11220,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11126,7 +11232,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11139,7 +11245,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11168,7 +11274,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11180,7 +11286,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11193,7 +11299,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11221,7 +11327,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11233,7 +11339,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11246,7 +11352,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11271,7 +11377,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11283,7 +11389,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11296,7 +11402,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 type FinishUpgradeResponse struct {
@@ -11310,7 +11416,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11322,7 +11428,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11335,7 +11441,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11362,7 +11468,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11374,7 +11480,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11387,7 +11493,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11406,7 +11512,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11418,7 +11524,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11431,7 +11537,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11456,7 +11562,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11468,7 +11574,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11481,7 +11587,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11672,11 +11778,20 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x16TransitionBatchRequest\x12<\n" +
 	"\vtransitions\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\vtransitions\x12\x15\n" +
 	"\x05brief\x18\xcc\b \x01(\bR\x05brief\x120\n" +
-	"\adropped\x18\xcd\b \x03(\v2\x15.spex.v1.DroppedStepsR\adropped\"T\n" +
+	"\adropped\x18\xcd\b \x03(\v2\x15.spex.v1.DroppedStepsR\adropped\"\x80\x01\n" +
 	"\fDroppedSteps\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x04R\x05count\"\xa5\x01\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12*\n" +
+	"\x05steps\x18\x04 \x03(\v2\x14.spex.v1.MissingStepR\x05steps\"\xa7\x01\n" +
+	"\vMissingStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\x129\n" +
+	"\n" +
+	"event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xa5\x01\n" +
 	"\x10TransitionResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x123\n" +
@@ -11718,7 +11833,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xf8\t\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd4\n" +
+	"\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -11756,7 +11872,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05links\x18\xec\x04 \x03(\tR\x05links\x12\x1e\n" +
 	"\n" +
 	"more_links\x18\xed\x04 \x01(\bR\tmoreLinks\x12$\n" +
-	"\rorder_unknown\x18\xbc\x05 \x01(\bR\forderUnknown\x1a7\n" +
+	"\rorder_unknown\x18\xbc\x05 \x01(\bR\forderUnknown\x12\x1e\n" +
+	"\n" +
+	"lacks_step\x18\xcc\b \x01(\bR\tlacksStep\x12:\n" +
+	"\rmissing_steps\x18\xcd\b \x03(\v2\x14.spex.v1.MissingStepR\fmissingSteps\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
@@ -12665,7 +12784,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -12686,473 +12805,477 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*StepResponse)(nil),                 // 16: spex.v1.StepResponse
 	(*TransitionBatchRequest)(nil),       // 17: spex.v1.TransitionBatchRequest
 	(*DroppedSteps)(nil),                 // 18: spex.v1.DroppedSteps
-	(*TransitionResult)(nil),             // 19: spex.v1.TransitionResult
-	(*TransitionBatchResponse)(nil),      // 20: spex.v1.TransitionBatchResponse
-	(*CallsRequest)(nil),                 // 21: spex.v1.CallsRequest
-	(*Call)(nil),                         // 22: spex.v1.Call
-	(*CallsResponse)(nil),                // 23: spex.v1.CallsResponse
-	(*Answer)(nil),                       // 24: spex.v1.Answer
-	(*Routes)(nil),                       // 25: spex.v1.Routes
-	(*SlotRange)(nil),                    // 26: spex.v1.SlotRange
-	(*GetInstanceRequest)(nil),           // 27: spex.v1.GetInstanceRequest
-	(*Instance)(nil),                     // 28: spex.v1.Instance
-	(*Expectation)(nil),                  // 29: spex.v1.Expectation
-	(*Step)(nil),                         // 30: spex.v1.Step
-	(*GetInstanceResponse)(nil),          // 31: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 32: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 33: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 34: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 35: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 36: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 37: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 38: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 39: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 40: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 41: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 42: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 43: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 44: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 45: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 46: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 47: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 48: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 49: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 50: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 51: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 52: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 53: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 54: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 55: spex.v1.Activity
-	(*Frequency)(nil),                    // 56: spex.v1.Frequency
-	(*Coverage)(nil),                     // 57: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 58: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 59: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 60: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 61: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 62: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 63: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 64: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 65: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 66: spex.v1.Settling
-	(*Occurrence)(nil),                   // 67: spex.v1.Occurrence
-	(*Periods)(nil),                      // 68: spex.v1.Periods
-	(*Triage)(nil),                       // 69: spex.v1.Triage
-	(*Checked)(nil),                      // 70: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 71: spex.v1.BlindSpot
-	(*Account)(nil),                      // 72: spex.v1.Account
-	(*DeviationSummary)(nil),             // 73: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 74: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 75: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 76: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 77: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 78: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 79: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 80: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 81: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 82: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 83: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 84: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 85: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 86: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 87: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 88: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 89: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 90: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 91: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 92: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 93: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 94: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 95: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 96: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 97: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 98: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 99: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 100: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 101: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 102: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 103: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 104: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 105: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 106: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 107: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 108: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 109: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 110: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 111: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 112: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 113: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 114: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 115: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 116: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 117: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 118: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 119: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 120: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 121: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 122: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 123: spex.v1.NotificationTest
-	nil,                                  // 124: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 125: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 126: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 127: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 128: spex.v1.HeldStep.DataEntry
-	nil,                                  // 129: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 130: spex.v1.Instance.MetaEntry
-	nil,                                  // 131: spex.v1.Step.DataEntry
-	nil,                                  // 132: spex.v1.Checked.OverdueEntry
-	nil,                                  // 133: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 134: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 135: spex.v1.Account.CameAgainEntry
-	(*timestamppb.Timestamp)(nil),        // 136: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 137: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 138: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 139: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 140: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 141: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 142: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 143: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 144: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 145: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 146: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 147: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 148: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 149: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 150: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 151: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 152: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 153: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 154: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 155: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 156: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 157: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 158: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 159: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 160: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 161: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 162: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 163: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 164: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 165: spex.types.v1.Notifications
+	(*MissingStep)(nil),                  // 19: spex.v1.MissingStep
+	(*TransitionResult)(nil),             // 20: spex.v1.TransitionResult
+	(*TransitionBatchResponse)(nil),      // 21: spex.v1.TransitionBatchResponse
+	(*CallsRequest)(nil),                 // 22: spex.v1.CallsRequest
+	(*Call)(nil),                         // 23: spex.v1.Call
+	(*CallsResponse)(nil),                // 24: spex.v1.CallsResponse
+	(*Answer)(nil),                       // 25: spex.v1.Answer
+	(*Routes)(nil),                       // 26: spex.v1.Routes
+	(*SlotRange)(nil),                    // 27: spex.v1.SlotRange
+	(*GetInstanceRequest)(nil),           // 28: spex.v1.GetInstanceRequest
+	(*Instance)(nil),                     // 29: spex.v1.Instance
+	(*Expectation)(nil),                  // 30: spex.v1.Expectation
+	(*Step)(nil),                         // 31: spex.v1.Step
+	(*GetInstanceResponse)(nil),          // 32: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 33: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 34: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 35: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 36: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 37: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 38: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 39: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 40: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 41: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 42: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 43: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 44: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 45: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 46: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 47: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 48: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 49: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 50: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 51: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 52: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 53: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 54: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 55: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 56: spex.v1.Activity
+	(*Frequency)(nil),                    // 57: spex.v1.Frequency
+	(*Coverage)(nil),                     // 58: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 59: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 60: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 61: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 62: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 63: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 64: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 65: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 66: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 67: spex.v1.Settling
+	(*Occurrence)(nil),                   // 68: spex.v1.Occurrence
+	(*Periods)(nil),                      // 69: spex.v1.Periods
+	(*Triage)(nil),                       // 70: spex.v1.Triage
+	(*Checked)(nil),                      // 71: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 72: spex.v1.BlindSpot
+	(*Account)(nil),                      // 73: spex.v1.Account
+	(*DeviationSummary)(nil),             // 74: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 75: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 76: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 77: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 78: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 79: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 80: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 81: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 82: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 83: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 84: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 85: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 86: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 87: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 88: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 89: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 90: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 91: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 92: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 93: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 94: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 95: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 96: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 97: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 98: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 99: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 100: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 101: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 102: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 103: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 104: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 105: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 106: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 107: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 108: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 109: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 110: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 111: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 112: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 113: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 114: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 115: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 116: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 117: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 118: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 119: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 120: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 121: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 122: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 123: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 124: spex.v1.NotificationTest
+	nil,                                  // 125: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 126: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 127: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 128: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 129: spex.v1.HeldStep.DataEntry
+	nil,                                  // 130: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 131: spex.v1.Instance.MetaEntry
+	nil,                                  // 132: spex.v1.Step.DataEntry
+	nil,                                  // 133: spex.v1.Checked.OverdueEntry
+	nil,                                  // 134: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 135: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 136: spex.v1.Account.CameAgainEntry
+	(*timestamppb.Timestamp)(nil),        // 137: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 138: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 139: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 140: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 141: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 142: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 143: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 144: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 145: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 146: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 147: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 148: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 149: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 150: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 151: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 152: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 153: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 154: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 155: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 156: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 157: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 158: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 159: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 160: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 161: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 162: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 163: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 164: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 165: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 166: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	124, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	136, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	137, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	125, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	136, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	126, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	136, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	138, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	127, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	139, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	140, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	141, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	137, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	142, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	136, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	136, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	136, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	128, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	137, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	136, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	136, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	136, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	143, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	144, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	145, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	146, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	129, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	30,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	125, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	137, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	138, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	126, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	137, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	127, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	137, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	139, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	128, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	140, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	141, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	142, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	138, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	143, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	137, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	137, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	137, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	129, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	138, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	137, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	137, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	137, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	144, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	145, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	146, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	147, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	130, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	31,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	147, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	148, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	149, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	150, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	151, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	148, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	149, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	150, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	151, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	152, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
-	16,  // 36: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	152, // 37: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 38: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	22,  // 39: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 40: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 41: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 42: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	37,  // 43: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	24,  // 44: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	25,  // 45: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 46: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	152, // 47: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	20,  // 48: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	38,  // 49: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	26,  // 50: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 51: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	130, // 52: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	136, // 53: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	136, // 54: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	136, // 55: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	146, // 56: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	136, // 57: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	136, // 58: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	29,  // 59: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	138, // 60: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	136, // 61: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	136, // 62: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	136, // 63: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	136, // 64: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	144, // 65: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	145, // 66: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	146, // 67: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	147, // 68: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	131, // 69: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	148, // 70: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	150, // 71: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	153, // 72: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	137, // 73: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	142, // 74: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	28,  // 75: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 76: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 77: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 78: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 79: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	28,  // 80: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	30,  // 81: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 82: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 83: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 84: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 85: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 86: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	152, // 87: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	28,  // 88: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	35,  // 89: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 90: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	136, // 91: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	35,  // 92: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	154, // 93: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	155, // 94: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	156, // 95: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	156, // 96: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	156, // 97: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	156, // 98: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 99: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	136, // 100: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	51,  // 101: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	155, // 102: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	46,  // 103: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	154, // 104: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	51,  // 105: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	35,  // 106: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	51,  // 107: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	156, // 108: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	55,  // 109: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	57,  // 110: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	35,  // 111: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	136, // 112: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	136, // 113: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	56,  // 114: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	56,  // 115: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	136, // 116: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	156, // 117: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	156, // 118: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 119: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	59,  // 120: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 121: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	51,  // 122: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	156, // 123: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	59,  // 124: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	51,  // 125: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	156, // 126: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	51,  // 127: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 128: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	156, // 129: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 130: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	136, // 131: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	136, // 132: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	68,  // 133: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	66,  // 134: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	136, // 135: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	136, // 136: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	136, // 137: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	136, // 138: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	157, // 139: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	136, // 140: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	136, // 141: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	136, // 142: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	136, // 143: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	132, // 144: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	136, // 145: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	67,  // 146: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	136, // 147: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	69,  // 148: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	67,  // 149: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	136, // 150: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	133, // 151: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	134, // 152: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	135, // 153: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	156, // 154: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	144, // 155: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	136, // 156: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	136, // 157: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	158, // 158: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	75,  // 159: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	146, // 160: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	67,  // 161: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	55,  // 162: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	136, // 163: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	136, // 164: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	159, // 165: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	136, // 166: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	69,  // 167: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	143, // 168: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	136, // 169: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	136, // 170: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	136, // 171: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	156, // 172: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	136, // 173: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	51,  // 174: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	77,  // 175: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	77,  // 176: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	156, // 177: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	51,  // 178: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	156, // 179: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	160, // 180: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	136, // 181: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	136, // 182: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	136, // 183: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	156, // 184: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	51,  // 185: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	82,  // 186: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	84,  // 187: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	85,  // 188: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	156, // 189: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	136, // 190: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	136, // 191: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 192: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	156, // 193: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 194: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	89,  // 195: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	87,  // 196: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	88,  // 197: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	74,  // 198: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	35,  // 199: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	94,  // 200: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	92,  // 201: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	74,  // 202: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	73,  // 203: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	70,  // 204: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	71,  // 205: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	68,  // 206: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	71,  // 207: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	72,  // 208: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	161, // 209: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	162, // 210: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	93,  // 211: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	136, // 212: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	148, // 213: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	136, // 214: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	157, // 215: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	163, // 216: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	164, // 217: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 218: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	165, // 219: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	97,  // 220: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	96,  // 221: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	98,  // 222: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	98,  // 223: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	136, // 224: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	100, // 225: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	101, // 226: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	136, // 227: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	157, // 228: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	104, // 229: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	104, // 230: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	157, // 231: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	104, // 232: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 233: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	157, // 234: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	109, // 235: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	109, // 236: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	109, // 237: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	110, // 238: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	101, // 239: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 240: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	157, // 241: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	123, // 242: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 243: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 244: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 245: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 246: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	27,  // 247: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	32,  // 248: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	34,  // 249: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	37,  // 250: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 251: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	39,  // 252: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	21,  // 253: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	41,  // 254: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	43,  // 255: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	45,  // 256: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	48,  // 257: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	50,  // 258: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	53,  // 259: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	58,  // 260: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	61,  // 261: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	63,  // 262: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	65,  // 263: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	76,  // 264: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	79,  // 265: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	81,  // 266: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	86,  // 267: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	95,  // 268: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	102, // 269: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	105, // 270: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	107, // 271: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	111, // 272: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	113, // 273: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	115, // 274: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	117, // 275: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	119, // 276: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	121, // 277: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 278: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 279: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	20,  // 280: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	19,  // 281: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	31,  // 282: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	33,  // 283: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	36,  // 284: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	38,  // 285: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 286: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	40,  // 287: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	23,  // 288: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	42,  // 289: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	44,  // 290: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	47,  // 291: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	49,  // 292: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	52,  // 293: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	54,  // 294: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	60,  // 295: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	62,  // 296: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	64,  // 297: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	91,  // 298: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	78,  // 299: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	80,  // 300: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	83,  // 301: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	90,  // 302: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	99,  // 303: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	103, // 304: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	106, // 305: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	108, // 306: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	112, // 307: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	114, // 308: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	116, // 309: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	118, // 310: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	120, // 311: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	122, // 312: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	278, // [278:313] is the sub-list for method output_type
-	243, // [243:278] is the sub-list for method input_type
-	243, // [243:243] is the sub-list for extension type_name
-	243, // [243:243] is the sub-list for extension extendee
-	0,   // [0:243] is the sub-list for field type_name
+	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
+	137, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	153, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 43: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 44: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	38,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	25,  // 46: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	26,  // 47: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 48: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	153, // 49: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	21,  // 50: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	39,  // 51: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	27,  // 52: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 53: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	131, // 54: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	137, // 55: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	137, // 56: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	137, // 57: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	147, // 58: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	137, // 59: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	137, // 60: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	30,  // 61: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	139, // 62: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	137, // 63: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	19,  // 64: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
+	137, // 65: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	137, // 66: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	137, // 67: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	145, // 68: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	146, // 69: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	147, // 70: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	148, // 71: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	132, // 72: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	149, // 73: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	151, // 74: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	154, // 75: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	138, // 76: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	143, // 77: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	29,  // 78: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 79: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 80: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 81: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 82: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	29,  // 83: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	31,  // 84: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 85: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 86: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 87: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 88: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 89: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	153, // 90: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	29,  // 91: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	36,  // 92: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 93: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	137, // 94: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	36,  // 95: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	155, // 96: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	156, // 97: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	157, // 98: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	157, // 99: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	157, // 100: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	157, // 101: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 102: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	137, // 103: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	52,  // 104: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	156, // 105: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	47,  // 106: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	155, // 107: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	52,  // 108: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	36,  // 109: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	52,  // 110: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	157, // 111: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	56,  // 112: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	58,  // 113: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	36,  // 114: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	137, // 115: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	137, // 116: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	57,  // 117: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	57,  // 118: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	137, // 119: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	157, // 120: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	157, // 121: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 122: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	60,  // 123: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 124: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	52,  // 125: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	157, // 126: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	60,  // 127: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	52,  // 128: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	157, // 129: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	52,  // 130: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 131: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	157, // 132: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 133: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	137, // 134: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	137, // 135: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	69,  // 136: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	67,  // 137: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	137, // 138: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	137, // 139: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	137, // 140: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	137, // 141: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	158, // 142: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	137, // 143: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	137, // 144: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	137, // 145: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	137, // 146: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	133, // 147: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	137, // 148: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	68,  // 149: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	137, // 150: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	70,  // 151: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	68,  // 152: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	137, // 153: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	134, // 154: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	135, // 155: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	136, // 156: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	157, // 157: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	145, // 158: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	137, // 159: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	137, // 160: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	159, // 161: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	76,  // 162: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	147, // 163: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	68,  // 164: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	56,  // 165: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	137, // 166: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	137, // 167: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	160, // 168: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	137, // 169: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	70,  // 170: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	144, // 171: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	137, // 172: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	137, // 173: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	137, // 174: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	157, // 175: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	137, // 176: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	52,  // 177: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	78,  // 178: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	78,  // 179: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	157, // 180: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	52,  // 181: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	157, // 182: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	161, // 183: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	137, // 184: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	137, // 185: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	137, // 186: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	157, // 187: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	52,  // 188: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	83,  // 189: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	85,  // 190: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	86,  // 191: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	157, // 192: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	137, // 193: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	137, // 194: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 195: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	157, // 196: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 197: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	90,  // 198: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	88,  // 199: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	89,  // 200: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	75,  // 201: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	36,  // 202: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	95,  // 203: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	93,  // 204: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	75,  // 205: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	74,  // 206: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	71,  // 207: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	72,  // 208: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	69,  // 209: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	72,  // 210: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	73,  // 211: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	162, // 212: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	163, // 213: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	94,  // 214: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	137, // 215: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	149, // 216: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	137, // 217: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	158, // 218: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	164, // 219: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	165, // 220: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 221: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	166, // 222: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	98,  // 223: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	97,  // 224: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	99,  // 225: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	99,  // 226: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	137, // 227: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	101, // 228: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	102, // 229: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	137, // 230: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	158, // 231: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	105, // 232: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	105, // 233: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	158, // 234: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	105, // 235: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 236: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	158, // 237: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	110, // 238: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	110, // 239: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	110, // 240: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	111, // 241: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	102, // 242: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 243: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	158, // 244: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	124, // 245: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 246: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 247: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 248: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 249: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	28,  // 250: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	33,  // 251: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	35,  // 252: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	38,  // 253: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 254: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	40,  // 255: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 256: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	42,  // 257: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	44,  // 258: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	46,  // 259: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	49,  // 260: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	51,  // 261: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	54,  // 262: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	59,  // 263: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	62,  // 264: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	64,  // 265: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	66,  // 266: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	77,  // 267: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	80,  // 268: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	82,  // 269: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	87,  // 270: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	96,  // 271: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	103, // 272: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	106, // 273: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	108, // 274: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	112, // 275: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	114, // 276: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	116, // 277: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	118, // 278: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	120, // 279: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	122, // 280: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 281: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 282: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 283: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 284: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	32,  // 285: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	34,  // 286: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	37,  // 287: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	39,  // 288: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 289: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	41,  // 290: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	24,  // 291: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	43,  // 292: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	45,  // 293: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	48,  // 294: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	50,  // 295: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	53,  // 296: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	55,  // 297: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	61,  // 298: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	63,  // 299: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	65,  // 300: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	92,  // 301: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	79,  // 302: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	81,  // 303: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	84,  // 304: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	91,  // 305: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	100, // 306: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	104, // 307: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	107, // 308: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	109, // 309: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	113, // 310: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	115, // 311: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	117, // 312: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	119, // 313: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	121, // 314: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	123, // 315: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	281, // [281:316] is the sub-list for method output_type
+	246, // [246:281] is the sub-list for method input_type
+	246, // [246:246] is the sub-list for extension type_name
+	246, // [246:246] is the sub-list for extension extendee
+	0,   // [0:246] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13160,34 +13283,34 @@ func file_spex_v1_spex_proto_init() {
 	if File_spex_v1_spex_proto != nil {
 		return
 	}
-	file_spex_v1_spex_proto_msgTypes[9].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[10].OneofWrappers = []any{
 		(*TransitionResult_Response)(nil),
 		(*TransitionResult_Error)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[12].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[13].OneofWrappers = []any{
 		(*Call_Transition)(nil),
 		(*Call_Init)(nil),
 		(*Call_Batch)(nil),
 		(*Call_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[14].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[15].OneofWrappers = []any{
 		(*Answer_Step)(nil),
 		(*Answer_Error)(nil),
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[41].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[68].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[88].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[97].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[105].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[42].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[69].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[89].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[98].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[106].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   126,
+			NumMessages:   127,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -99,7 +99,10 @@ type InstanceJSON struct {
 	UncheckedRules []string          `json:"unchecked_rules"` // those that could not be checked
 	Expected       []expectationJSON `json:"expected"`        // the deadlines of rules whose step has not come, up to 16, the earliest first
 
-	OrderUnknown bool `json:"order_unknown"` // it is unchecked: it deviates by event times that are too close to trust, and not by arrival
+	OrderUnknown bool `json:"order_unknown"` // it is unchecked: it deviates by event times that are too close to trust, and not in another order
+
+	LacksStep    bool              `json:"lacks_step"` // it is not fully checked: a step is missing, or came too late
+	MissingSteps []MissingStepJSON `json:"missing_steps,omitempty"`
 }
 
 // stepJSON is one entry of a history.
@@ -218,7 +221,7 @@ func (i InstanceJSON) conformanceCell() cli.Cell {
 	cell := view.ConformanceCell(i.Conformance)
 	if but != "" {
 		cell = cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
-	} else if i.OrderUnknown && i.Conformance != client.ConformanceForbidden {
+	} else if (i.OrderUnknown || i.LacksStep) && i.Conformance != client.ConformanceForbidden {
 		cell = cli.Cell{Text: cell.Text + ", but unchecked", Style: cli.Warn}
 	}
 	return cell
@@ -316,7 +319,7 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		Overdue:      protocol.Overdue(i),
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),
-		OrderUnknown: i.GetOrderUnknown(),
+		OrderUnknown: i.GetOrderUnknown(), LacksStep: i.GetLacksStep(), MissingSteps: missingStepsJSON(i),
 
 		BrokenRules:    view.ListJSON(i.GetBrokenRules()),
 		OverdueRules:   view.ListJSON(i.GetOverdueRules()),

@@ -19,7 +19,7 @@ const (
 	// kindSetAside is the kind of a step that Spex had derived, and that did not happen.
 	kindSetAside = "set_aside"
 
-	orderUnknownMeaning = "unknown: the steps are correct as they arrived, but not by their event times, which are too close to trust (clock_tolerance)"
+	orderUnknownMeaning = "unknown: the steps are correct in the order shown, but not by their event times, which are too close to trust"
 )
 
 // revisionJSON says what a step was before a late step changed its result.

@@ -145,6 +145,9 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	if i.OrderUnknown {
 		l.Add("order", cli.Cell{Text: orderUnknownMeaning, Style: cli.Warn})
 	}
+	for _, line := range i.lacks() {
+		l.Add("lacks", cli.Cell{Text: line, Style: cli.Warn})
+	}
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
 	for _, e := range i.Expected {
 		l.Add("expects", e.cell())
@@ -227,6 +230,9 @@ func instanceNote(i InstanceJSON) cli.Cell {
 	}
 	if i.OrderUnknown {
 		notes = append(notes, "order unknown")
+	}
+	if i.LacksStep {
+		notes = append(notes, "lacks a step")
 	}
 	if i.TimedOut {
 		notes = append(notes, "timed out")

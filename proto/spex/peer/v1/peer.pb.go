@@ -203,6 +203,7 @@ type ForwardRequest struct {
 	//	*ForwardRequest_Count
 	//	*ForwardRequest_CountRecords
 	//	*ForwardRequest_Probe
+	//	*ForwardRequest_MissingStep
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -447,6 +448,15 @@ func (x *ForwardRequest) GetProbe() *ProbeRequest {
 	return nil
 }
 
+func (x *ForwardRequest) GetMissingStep() *v11.RefuseStep {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_MissingStep); ok {
+			return x.MissingStep
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -520,6 +530,10 @@ type ForwardRequest_Probe struct {
 	Probe *ProbeRequest `protobuf:"bytes,1001,opt,name=probe,proto3,oneof"`
 }
 
+type ForwardRequest_MissingStep struct {
+	MissingStep *v11.RefuseStep `protobuf:"bytes,1002,opt,name=missing_step,json=missingStep,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -553,6 +567,8 @@ func (*ForwardRequest_Count) isForwardRequest_Request() {}
 func (*ForwardRequest_CountRecords) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Probe) isForwardRequest_Request() {}
+
+func (*ForwardRequest_MissingStep) isForwardRequest_Request() {}
 
 // ProbeRequest asks a shard about deviations of one specification. Times are Unix nanoseconds.
 type ProbeRequest struct {
@@ -3581,7 +3597,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xef\t\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xb0\n" +
+	"\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -3609,7 +3626,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\amigrate\x18\x89\x04 \x01(\v2 .spex.v1.MigrateInstancesRequestH\x00R\amigrate\x127\n" +
 	"\x05count\x18\xd9\x04 \x01(\v2\x1e.spex.v1.CountInstancesRequestH\x00R\x05count\x12C\n" +
 	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecords\x123\n" +
-	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probeB\t\n" +
+	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probe\x12?\n" +
+	"\fmissing_step\x18\xea\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\vmissingStepB\t\n" +
 	"\arequest\"\xf4\x02\n" +
 	"\fProbeRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
@@ -3960,35 +3978,36 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*v1.MigrateInstancesRequest)(nil),     // 50: spex.v1.MigrateInstancesRequest
 	(*v1.CountInstancesRequest)(nil),       // 51: spex.v1.CountInstancesRequest
 	(*v11.CountRecords)(nil),               // 52: spex.state.v1.CountRecords
-	(*v1.DeviationInfo)(nil),               // 53: spex.v1.DeviationInfo
-	(*v11.ImpactRecord)(nil),               // 54: spex.state.v1.ImpactRecord
-	(*v1.AffectedInstance)(nil),            // 55: spex.v1.AffectedInstance
-	(*v12.Sender)(nil),                     // 56: spex.types.v1.Sender
-	(*v12.Specification)(nil),              // 57: spex.types.v1.Specification
-	(*v11.Tally)(nil),                      // 58: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 59: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 60: spex.v1.TransitionResult
-	(*v11.Split)(nil),                      // 61: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 62: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 63: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 64: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 65: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 66: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 67: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 68: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 69: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 70: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 71: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 72: spex.v1.CountInstancesResponse
-	(*v11.Command)(nil),                    // 73: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 74: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 75: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 76: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 77: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 78: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 79: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 80: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 81: spex.v1.ReportGap
+	(*v11.RefuseStep)(nil),                 // 53: spex.state.v1.RefuseStep
+	(*v1.DeviationInfo)(nil),               // 54: spex.v1.DeviationInfo
+	(*v11.ImpactRecord)(nil),               // 55: spex.state.v1.ImpactRecord
+	(*v1.AffectedInstance)(nil),            // 56: spex.v1.AffectedInstance
+	(*v12.Sender)(nil),                     // 57: spex.types.v1.Sender
+	(*v12.Specification)(nil),              // 58: spex.types.v1.Specification
+	(*v11.Tally)(nil),                      // 59: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 60: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 61: spex.v1.TransitionResult
+	(*v11.Split)(nil),                      // 62: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 63: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 64: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 65: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 66: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 67: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 68: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 69: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 70: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 71: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 72: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 73: spex.v1.CountInstancesResponse
+	(*v11.Command)(nil),                    // 74: spex.state.v1.Command
+	(*v12.ErrorDetail)(nil),                // 75: spex.types.v1.ErrorDetail
+	(*v11.Node)(nil),                       // 76: spex.state.v1.Node
+	(*v12.Space)(nil),                      // 77: spex.types.v1.Space
+	(*v12.Memory)(nil),                     // 78: spex.types.v1.Memory
+	(*v12.Notifications)(nil),              // 79: spex.types.v1.Notifications
+	(v12.ReportKind)(0),                    // 80: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 81: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 82: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
@@ -4011,84 +4030,85 @@ var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	51, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
 	52, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
 	3,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
-	53, // 20: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
-	54, // 21: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
-	55, // 22: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
-	5,  // 23: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
-	56, // 24: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
-	39, // 25: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
-	40, // 26: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
-	57, // 27: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	58, // 28: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	59, // 29: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	60, // 30: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	61, // 31: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	62, // 32: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	11, // 33: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	63, // 34: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	64, // 35: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	65, // 36: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	66, // 37: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	67, // 38: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	68, // 39: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	30, // 40: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	9,  // 41: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	69, // 42: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	70, // 43: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	71, // 44: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	72, // 45: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	4,  // 46: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
-	1,  // 47: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	73, // 48: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	74, // 49: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 50: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 51: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 52: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 53: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	75, // 54: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 55: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	27, // 56: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	76, // 57: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	77, // 58: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	78, // 59: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	26, // 60: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
-	28, // 61: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	79, // 62: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	80, // 63: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	81, // 64: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 65: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 66: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 67: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	35, // 68: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	35, // 69: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	35, // 70: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	36, // 71: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 72: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 73: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	14, // 74: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	16, // 75: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	18, // 76: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	20, // 77: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	22, // 78: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	24, // 79: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	31, // 80: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	33, // 81: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	37, // 82: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	13, // 83: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	15, // 84: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	17, // 85: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	19, // 86: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	21, // 87: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	23, // 88: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	25, // 89: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	32, // 90: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	34, // 91: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	38, // 92: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	83, // [83:93] is the sub-list for method output_type
-	73, // [73:83] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	53, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
+	54, // 21: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
+	55, // 22: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
+	56, // 23: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
+	5,  // 24: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
+	57, // 25: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
+	39, // 26: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
+	40, // 27: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
+	58, // 28: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	59, // 29: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	60, // 30: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	61, // 31: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	62, // 32: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	63, // 33: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	11, // 34: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	64, // 35: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	65, // 36: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	66, // 37: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	67, // 38: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	68, // 39: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	69, // 40: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	30, // 41: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	9,  // 42: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	70, // 43: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	71, // 44: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	72, // 45: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	73, // 46: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	4,  // 47: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
+	1,  // 48: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	74, // 49: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	75, // 50: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 51: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 52: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 53: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 54: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	76, // 55: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 56: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	27, // 57: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	77, // 58: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	78, // 59: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	79, // 60: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	26, // 61: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	28, // 62: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	80, // 63: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	81, // 64: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	82, // 65: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 66: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 67: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 68: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	35, // 69: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	35, // 70: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	35, // 71: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	36, // 72: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 73: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 74: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	14, // 75: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	16, // 76: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	18, // 77: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	20, // 78: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	22, // 79: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	24, // 80: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	31, // 81: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	33, // 82: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	37, // 83: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	13, // 84: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	15, // 85: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	17, // 86: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	19, // 87: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	21, // 88: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	23, // 89: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	25, // 90: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	32, // 91: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	34, // 92: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	38, // 93: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	84, // [84:94] is the sub-list for method output_type
+	74, // [74:84] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -4114,6 +4134,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Count)(nil),
 		(*ForwardRequest_CountRecords)(nil),
 		(*ForwardRequest_Probe)(nil),
+		(*ForwardRequest_MissingStep)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),

@@ -1325,9 +1325,12 @@ func (x *SetWatermarks) GetRemove() []*Watermark {
 
 // RefuseStep counts a step that is not applied, since an earlier step of its batch was refused. From feature level 10 on.
 type RefuseStep struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          *Step                  `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
-	Reason        v1.Reason              `protobuf:"varint,2,opt,name=reason,proto3,enum=spex.types.v1.Reason" json:"reason,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Step   *Step                  `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Reason v1.Reason              `protobuf:"varint,2,opt,name=reason,proto3,enum=spex.types.v1.Reason" json:"reason,omitempty"`
+	// From feature level 11 on: the step has reached no shard, and is counted elsewhere. The command only marks its instance, with
+	// this as the reason; see spex.v1.MissingStep.
+	Missing       string `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1377,13 @@ func (x *RefuseStep) GetReason() v1.Reason {
 		return x.Reason
 	}
 	return v1.Reason(0)
+}
+
+func (x *RefuseStep) GetMissing() string {
+	if x != nil {
+		return x.Missing
+	}
+	return ""
 }
 
 // CountRecords adds to the ledger of a shard what has reached no shard. It is idempotent. From feature level 10 on.
@@ -6725,7 +6735,9 @@ type Restore struct {
 	Settings         *Settings `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`
 	// If this restore or an earlier one has set the time of the logs back: the latest time that the logs had, unix nanoseconds.
 	// Request ids may carry times up to it. From feature level 10.
-	SetBackFrom   int64 `protobuf:"varint,10,opt,name=set_back_from,json=setBackFrom,proto3" json:"set_back_from,omitempty"`
+	SetBackFrom int64 `protobuf:"varint,10,opt,name=set_back_from,json=setBackFrom,proto3" json:"set_back_from,omitempty"`
+	// The old cluster may have stored steps since the backup, so the shards mark the instances under way. From feature level 11.
+	StepsLost     bool `protobuf:"varint,11,opt,name=steps_lost,json=stepsLost,proto3" json:"steps_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6814,6 +6826,13 @@ func (x *Restore) GetSetBackFrom() int64 {
 		return x.SetBackFrom
 	}
 	return 0
+}
+
+func (x *Restore) GetStepsLost() bool {
+	if x != nil {
+		return x.StepsLost
+	}
+	return false
 }
 
 // EndRestore ends the restore with this revision. The catalog ignores it for any other.
@@ -7408,11 +7427,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"d\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"~\n" +
 	"\n" +
 	"RefuseStep\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12-\n" +
-	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\"E\n" +
+	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
+	"\amissing\x18\x03 \x01(\tR\amissing\"E\n" +
 	"\fCountRecords\x125\n" +
 	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\x8a\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +
@@ -7871,7 +7891,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x1c\n" +
 	"\tnamespace\x18\x05 \x01(\tR\tnamespace\x12\x18\n" +
 	"\asubject\x18\x06 \x01(\tR\asubject\x12\x16\n" +
-	"\x06detail\x18\a \x01(\tR\x06detail\"\xc9\x02\n" +
+	"\x06detail\x18\a \x01(\tR\x06detail\"\xe8\x02\n" +
 	"\aRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x121\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1b.spex.state.v1.RestorePhaseR\x05phase\x12\x16\n" +
@@ -7881,7 +7901,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x11forgotten_through\x18\x06 \x01(\x03R\x10forgottenThrough\x123\n" +
 	"\bsettings\x18\a \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\x12\"\n" +
 	"\rset_back_from\x18\n" +
-	" \x01(\x03R\vsetBackFrom\"@\n" +
+	" \x01(\x03R\vsetBackFrom\x12\x1d\n" +
+	"\n" +
+	"steps_lost\x18\v \x01(\bR\tstepsLost\"@\n" +
 	"\n" +
 	"EndRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x16\n" +

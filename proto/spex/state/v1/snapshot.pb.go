@@ -2132,7 +2132,9 @@ type InstanceRecord struct {
 	Rows      *RowsRecord       `protobuf:"bytes,620,opt,name=rows,proto3" json:"rows,omitempty"`
 	Order     *OrderRecord      `protobuf:"bytes,700,opt,name=order,proto3" json:"order,omitempty"`
 	// From feature level 10 on.
-	Involved      *Involvements `protobuf:"bytes,1000,opt,name=involved,proto3" json:"involved,omitempty"`
+	Involved *Involvements `protobuf:"bytes,1000,opt,name=involved,proto3" json:"involved,omitempty"`
+	// From feature level 11 on.
+	Missing       []*MissingStep `protobuf:"bytes,1001,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2380,6 +2382,13 @@ func (x *InstanceRecord) GetOrder() *OrderRecord {
 func (x *InstanceRecord) GetInvolved() *Involvements {
 	if x != nil {
 		return x.Involved
+	}
+	return nil
+}
+
+func (x *InstanceRecord) GetMissing() []*MissingStep {
+	if x != nil {
+		return x.Missing
 	}
 	return nil
 }
@@ -4160,9 +4169,11 @@ type RareEvidence struct {
 	DoubtMillis uint32 `protobuf:"varint,12,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
 	// For an adoption or a resync: the time in the row, by when the instance had entered its state, and by when it had made its last
 	// progress. Each is 0 if the rows do not tell.
-	RowTime       int64 `protobuf:"varint,14,opt,name=row_time,json=rowTime,proto3" json:"row_time,omitempty"`
-	Entered       int64 `protobuf:"varint,15,opt,name=entered,proto3" json:"entered,omitempty"`
-	Progressed    int64 `protobuf:"varint,16,opt,name=progressed,proto3" json:"progressed,omitempty"`
+	RowTime    int64 `protobuf:"varint,14,opt,name=row_time,json=rowTime,proto3" json:"row_time,omitempty"`
+	Entered    int64 `protobuf:"varint,15,opt,name=entered,proto3" json:"entered,omitempty"`
+	Progressed int64 `protobuf:"varint,16,opt,name=progressed,proto3" json:"progressed,omitempty"`
+	// The step is dated before the beginning of its instance. From feature level 11 on.
+	Misdated      bool `protobuf:"varint,17,opt,name=misdated,proto3" json:"misdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4309,6 +4320,13 @@ func (x *RareEvidence) GetProgressed() int64 {
 	return 0
 }
 
+func (x *RareEvidence) GetMisdated() bool {
+	if x != nil {
+		return x.Misdated
+	}
+	return false
+}
+
 // OrderRecord is what an instance needs to give a late step its place.
 type OrderRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4317,7 +4335,9 @@ type OrderRecord struct {
 	// See spex.v1.Instance.order_unknown.
 	Unknown bool `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	// The oldest first.
-	Saved         []*SavedState `protobuf:"bytes,3,rep,name=saved,proto3" json:"saved,omitempty"`
+	Saved []*SavedState `protobuf:"bytes,3,rep,name=saved,proto3" json:"saved,omitempty"`
+	// From feature level 11 on.
+	Possible      *Possibilities `protobuf:"bytes,4,opt,name=possible,proto3" json:"possible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4373,6 +4393,193 @@ func (x *OrderRecord) GetSaved() []*SavedState {
 	return nil
 }
 
+func (x *OrderRecord) GetPossible() *Possibilities {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
+// MissingStep is the mark for a step that has happened, and is in no history. Times are Unix nanoseconds.
+type MissingStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The actions that it may have had; none means all.
+	Actions []string `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
+	// See spex.v1.MissingStep.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Hashes by which the step is recognised if it comes after all: with its request id, and with its event time. 0 matches nothing.
+	Request uint64 `protobuf:"varint,3,opt,name=request,proto3" json:"request,omitempty"`
+	Event   uint64 `protobuf:"varint,4,opt,name=event,proto3" json:"event,omitempty"`
+	// The step happened between these times.
+	From  int64 `protobuf:"varint,5,opt,name=from,proto3" json:"from,omitempty"`
+	Until int64 `protobuf:"varint,6,opt,name=until,proto3" json:"until,omitempty"`
+	// Without an event time, the step follows all steps up to seq.
+	EventTime int64 `protobuf:"varint,7,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// The sequence number of the instance when it got the mark.
+	Seq uint64 `protobuf:"varint,8,opt,name=seq,proto3" json:"seq,omitempty"`
+	// If the identifier has no instance yet: the specifications that the step may be meant for; none means all.
+	Specs         []string `protobuf:"bytes,9,rep,name=specs,proto3" json:"specs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissingStep) Reset() {
+	*x = MissingStep{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissingStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissingStep) ProtoMessage() {}
+
+func (x *MissingStep) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
+func (*MissingStep) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *MissingStep) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *MissingStep) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *MissingStep) GetRequest() uint64 {
+	if x != nil {
+		return x.Request
+	}
+	return 0
+}
+
+func (x *MissingStep) GetEvent() uint64 {
+	if x != nil {
+		return x.Event
+	}
+	return 0
+}
+
+func (x *MissingStep) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *MissingStep) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *MissingStep) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
+func (x *MissingStep) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *MissingStep) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
+// Possibilities is what the missing steps of an instance may have done so far.
+type Possibilities struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The states that the instance may be in besides its own, sorted.
+	States []string `protobuf:"bytes,1,rep,name=states,proto3" json:"states,omitempty"`
+	// What missing steps without a known action may have been, sorted.
+	Actions []string `protobuf:"bytes,2,rep,name=actions,proto3" json:"actions,omitempty"`
+	// A finding is unchecked, since a missing step could explain it.
+	Excused       bool `protobuf:"varint,3,opt,name=excused,proto3" json:"excused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Possibilities) Reset() {
+	*x = Possibilities{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Possibilities) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Possibilities) ProtoMessage() {}
+
+func (x *Possibilities) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Possibilities.ProtoReflect.Descriptor instead.
+func (*Possibilities) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *Possibilities) GetStates() []string {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+func (x *Possibilities) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *Possibilities) GetExcused() bool {
+	if x != nil {
+		return x.Excused
+	}
+	return false
+}
+
 // SavedState is an instance as it was after its steps up to seq. All of those happened before all later ones.
 type SavedState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4389,13 +4596,14 @@ type SavedState struct {
 	FrontierAnywhere bool                  `protobuf:"varint,9,opt,name=frontier_anywhere,json=frontierAnywhere,proto3" json:"frontier_anywhere,omitempty"`
 	FrontierFrom     uint64                `protobuf:"varint,10,opt,name=frontier_from,json=frontierFrom,proto3" json:"frontier_from,omitempty"`
 	RunViolations    []*RunViolationRecord `protobuf:"bytes,11,rep,name=run_violations,json=runViolations,proto3" json:"run_violations,omitempty"`
+	Possible         *Possibilities        `protobuf:"bytes,12,opt,name=possible,proto3" json:"possible,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +4615,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +4628,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -4500,6 +4708,13 @@ func (x *SavedState) GetRunViolations() []*RunViolationRecord {
 	return nil
 }
 
+func (x *SavedState) GetPossible() *Possibilities {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -4509,7 +4724,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +4736,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +4749,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -4566,7 +4781,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4578,7 +4793,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4591,7 +4806,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -4687,7 +4902,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4914,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4927,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -4743,7 +4958,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +4970,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +4983,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -4845,7 +5060,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4857,7 +5072,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4870,7 +5085,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -4901,7 +5116,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5128,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5141,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -5000,7 +5215,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5227,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5240,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -5199,7 +5414,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5211,7 +5426,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5224,7 +5439,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -5293,7 +5508,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5305,7 +5520,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5318,7 +5533,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -5436,7 +5651,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5448,7 +5663,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5461,7 +5676,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -5539,7 +5754,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5551,7 +5766,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5564,7 +5779,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -5662,7 +5877,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5889,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5902,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -5716,7 +5931,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5943,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5956,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -5770,7 +5985,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5997,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +6010,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -5824,7 +6039,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5836,7 +6051,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5849,7 +6064,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -6069,7 +6284,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\twithdrawn\x18\b \x01(\x04R\twithdrawn\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xca\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x81\n" +
+	"\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -6106,7 +6322,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\x12.\n" +
 	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\x121\n" +
 	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\x128\n" +
-	"\binvolved\x18\xe8\a \x01(\v2\x1b.spex.state.v1.InvolvementsR\binvolved\">\n" +
+	"\binvolved\x18\xe8\a \x01(\v2\x1b.spex.state.v1.InvolvementsR\binvolved\x125\n" +
+	"\amissing\x18\xe9\a \x03(\v2\x1a.spex.state.v1.MissingStepR\amissing\">\n" +
 	"\fInvolvements\x12.\n" +
 	"\x04list\x18\x01 \x03(\v2\x1a.spex.state.v1.InvolvementR\x04list\"v\n" +
 	"\vInvolvement\x12\x1c\n" +
@@ -6278,7 +6495,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xc1\x04\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xdd\x04\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -6300,11 +6517,28 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aentered\x18\x0f \x01(\x03R\aentered\x12\x1e\n" +
 	"\n" +
 	"progressed\x18\x10 \x01(\x03R\n" +
-	"progressed\"p\n" +
+	"progressed\x12\x1a\n" +
+	"\bmisdated\x18\x11 \x01(\bR\bmisdated\"\xaa\x01\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
-	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\"\x9b\x03\n" +
+	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
+	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xe0\x01\n" +
+	"\vMissingStep\x12\x18\n" +
+	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\x04R\arequest\x12\x14\n" +
+	"\x05event\x18\x04 \x01(\x04R\x05event\x12\x12\n" +
+	"\x04from\x18\x05 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\x03R\x05until\x12\x1d\n" +
+	"\n" +
+	"event_time\x18\a \x01(\x03R\teventTime\x12\x10\n" +
+	"\x03seq\x18\b \x01(\x04R\x03seq\x12\x14\n" +
+	"\x05specs\x18\t \x03(\tR\x05specs\"[\n" +
+	"\rPossibilities\x12\x16\n" +
+	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
+	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +
+	"\aexcused\x18\x03 \x01(\bR\aexcused\"\xd5\x03\n" +
 	"\n" +
 	"SavedState\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
@@ -6318,7 +6552,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x11frontier_anywhere\x18\t \x01(\bR\x10frontierAnywhere\x12#\n" +
 	"\rfrontier_from\x18\n" +
 	" \x01(\x04R\ffrontierFrom\x12H\n" +
-	"\x0erun_violations\x18\v \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\"@\n" +
+	"\x0erun_violations\x18\v \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x128\n" +
+	"\bpossible\x18\f \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"@\n" +
 	"\rHistoryRecord\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xf1\x02\n" +
 	"\n" +
@@ -6466,7 +6701,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -6503,66 +6738,68 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*StepRecord)(nil),          // 32: spex.state.v1.StepRecord
 	(*RareEvidence)(nil),        // 33: spex.state.v1.RareEvidence
 	(*OrderRecord)(nil),         // 34: spex.state.v1.OrderRecord
-	(*SavedState)(nil),          // 35: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),       // 36: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 37: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 38: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 39: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 40: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 41: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 42: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 43: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 44: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 45: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 46: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 47: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 48: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 49: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 50: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 51: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 52: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 53: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 54: spex.state.v1.Token
-	(*Change)(nil),              // 55: spex.state.v1.Change
-	(*Note)(nil),                // 56: spex.state.v1.Note
-	(*Decision)(nil),            // 57: spex.state.v1.Decision
-	(*Watermark)(nil),           // 58: spex.state.v1.Watermark
-	(*SourceMemo)(nil),          // 59: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),             // 60: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 61: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 62: spex.types.v1.Transition
-	(*RunCount)(nil),            // 63: spex.state.v1.RunCount
-	(*Restore)(nil),             // 64: spex.state.v1.Restore
-	(*Split)(nil),               // 65: spex.state.v1.Split
-	(*SlotRange)(nil),           // 66: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 67: spex.state.v1.Settings
-	(*Backup)(nil),              // 68: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 69: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 70: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 71: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 72: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 73: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 74: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 75: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 76: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 77: spex.types.v1.Consequences
-	(*Key)(nil),                 // 78: spex.state.v1.Key
-	(*ReleaseRecord)(nil),       // 79: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),         // 80: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 81: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 82: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),          // 83: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),          // 84: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 85: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 86: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 87: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 88: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 89: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 90: spex.types.v1.Effect
-	(*Step)(nil),                // 91: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 92: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 93: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 94: spex.state.v1.Erasure
+	(*MissingStep)(nil),         // 35: spex.state.v1.MissingStep
+	(*Possibilities)(nil),       // 36: spex.state.v1.Possibilities
+	(*SavedState)(nil),          // 37: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),       // 38: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 39: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 40: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 41: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 42: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 43: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 44: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 45: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 46: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 47: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 48: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 49: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 50: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 51: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 52: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 53: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 54: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 55: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 56: spex.state.v1.Token
+	(*Change)(nil),              // 57: spex.state.v1.Change
+	(*Note)(nil),                // 58: spex.state.v1.Note
+	(*Decision)(nil),            // 59: spex.state.v1.Decision
+	(*Watermark)(nil),           // 60: spex.state.v1.Watermark
+	(*SourceMemo)(nil),          // 61: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),             // 62: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 63: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 64: spex.types.v1.Transition
+	(*RunCount)(nil),            // 65: spex.state.v1.RunCount
+	(*Restore)(nil),             // 66: spex.state.v1.Restore
+	(*Split)(nil),               // 67: spex.state.v1.Split
+	(*SlotRange)(nil),           // 68: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 69: spex.state.v1.Settings
+	(*Backup)(nil),              // 70: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 71: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 72: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 73: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 74: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 75: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 76: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 77: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 78: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 79: spex.types.v1.Consequences
+	(*Key)(nil),                 // 80: spex.state.v1.Key
+	(*ReleaseRecord)(nil),       // 81: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),         // 82: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 83: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 84: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),          // 85: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),          // 86: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 87: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 88: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 89: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 90: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 91: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 92: spex.types.v1.Effect
+	(*Step)(nil),                // 93: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 94: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 95: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 96: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -6572,68 +6809,68 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	36,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	38,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	39,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	51,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	42,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	52,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	53,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	43,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	44,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	45,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	46,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	47,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	38,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	40,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	41,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	53,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	44,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	54,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	55,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	45,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	46,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	47,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	48,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	49,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	40,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	54,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	55,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	56,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	49,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	50,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	42,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	56,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	57,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	58,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	51,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	52,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	57,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	58,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	59,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	59,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	60,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	61,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	60,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	61,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	62,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	42,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	42,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	63,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	64,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	65,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	65,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	65,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	66,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	67,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	64,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	68,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	65,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	65,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	60,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	69,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	70,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	71,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	62,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	63,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	64,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	44,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	44,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	65,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	66,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	67,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	67,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	67,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	68,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	69,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	66,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	70,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	67,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	67,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	62,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	72,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	73,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	72,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	74,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	73,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	62,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	74,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	75,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	75,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	76,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	75,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	64,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	76,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	77,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	77,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	78,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
 	31,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	77,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	79,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	75,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	77,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
 	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	62,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	78,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	60,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	64,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	80,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	62,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
 	31,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
 	30,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
@@ -6643,75 +6880,78 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
 	34,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
 	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	16,  // 78: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	17,  // 79: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	79,  // 80: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	80,  // 81: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	21,  // 82: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	20,  // 83: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	31,  // 84: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	62,  // 85: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	81,  // 86: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	28,  // 87: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	26,  // 88: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	25,  // 89: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	28,  // 90: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	27,  // 91: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	82,  // 92: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	29,  // 93: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	83,  // 94: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	62,  // 95: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	84,  // 96: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	85,  // 97: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	62,  // 98: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	74,  // 99: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	86,  // 100: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	87,  // 101: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	88,  // 102: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	89,  // 103: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	33,  // 104: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	62,  // 105: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	35,  // 106: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	24,  // 107: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	31,  // 108: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	32,  // 109: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	74,  // 110: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	90,  // 111: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	37,  // 112: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	75,  // 113: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	60,  // 114: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	62,  // 115: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	31,  // 116: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	78,  // 117: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	41,  // 118: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	91,  // 119: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	60,  // 120: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	75,  // 121: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	62,  // 122: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	86,  // 123: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	61,  // 124: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	70,  // 125: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	31,  // 126: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	76,  // 127: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	87,  // 128: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	30,  // 129: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	88,  // 130: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	60,  // 131: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	69,  // 132: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	60,  // 133: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	70,  // 134: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	62,  // 135: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	92,  // 136: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	62,  // 137: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	93,  // 138: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 139: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	60,  // 140: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	94,  // 141: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	142, // [142:142] is the sub-list for method output_type
-	142, // [142:142] is the sub-list for method input_type
-	142, // [142:142] is the sub-list for extension type_name
-	142, // [142:142] is the sub-list for extension extendee
-	0,   // [0:142] is the sub-list for field type_name
+	35,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	81,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	82,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	31,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	64,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	83,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	28,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	26,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	25,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	28,  // 91: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	27,  // 92: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	84,  // 93: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	29,  // 94: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	85,  // 95: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	64,  // 96: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	86,  // 97: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	87,  // 98: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	64,  // 99: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	76,  // 100: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	88,  // 101: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	89,  // 102: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	90,  // 103: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	91,  // 104: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	33,  // 105: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	64,  // 106: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	37,  // 107: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	36,  // 108: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	24,  // 109: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	31,  // 110: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	36,  // 111: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	32,  // 112: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	76,  // 113: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	92,  // 114: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	39,  // 115: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	77,  // 116: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	62,  // 117: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	64,  // 118: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	31,  // 119: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	80,  // 120: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	43,  // 121: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	93,  // 122: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	62,  // 123: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 124: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	64,  // 125: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	88,  // 126: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	63,  // 127: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	72,  // 128: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	31,  // 129: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	78,  // 130: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	89,  // 131: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	30,  // 132: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	90,  // 133: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	62,  // 134: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 135: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	62,  // 136: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 137: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	64,  // 138: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	94,  // 139: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	64,  // 140: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	95,  // 141: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 142: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	62,  // 143: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	96,  // 144: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	145, // [145:145] is the sub-list for method output_type
+	145, // [145:145] is the sub-list for method input_type
+	145, // [145:145] is the sub-list for extension type_name
+	145, // [145:145] is the sub-list for extension extendee
+	0,   // [0:145] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -6760,7 +7000,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   50,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -568,6 +568,9 @@ const (
 	UncheckedReason_UNCHECKED_REASON_PAST_TIME UncheckedReason = 10
 	// The rule reads the state after a step of a Past, which has none.
 	UncheckedReason_UNCHECKED_REASON_PAST_STATE UncheckedReason = 11
+	// The instance lacks a step that could decide. Without a rule, the finding is about a timeout if it has a key, and else about the
+	// transition of its step. text has the reason of spex.v1.MissingStep.
+	UncheckedReason_UNCHECKED_REASON_MISSING_STEP UncheckedReason = 12
 )
 
 // Enum value maps for UncheckedReason.
@@ -585,6 +588,7 @@ var (
 		9:  "UNCHECKED_REASON_IMPOSSIBLE_TIME",
 		10: "UNCHECKED_REASON_PAST_TIME",
 		11: "UNCHECKED_REASON_PAST_STATE",
+		12: "UNCHECKED_REASON_MISSING_STEP",
 	}
 	UncheckedReason_value = map[string]int32{
 		"UNCHECKED_REASON_UNSPECIFIED":     0,
@@ -599,6 +603,7 @@ var (
 		"UNCHECKED_REASON_IMPOSSIBLE_TIME": 9,
 		"UNCHECKED_REASON_PAST_TIME":       10,
 		"UNCHECKED_REASON_PAST_STATE":      11,
+		"UNCHECKED_REASON_MISSING_STEP":    12,
 	}
 )
 
@@ -4537,7 +4542,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
 	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
 	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
-	"\x0eDATA_TYPE_BOOL\x10\x05*\x8e\x03\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\xb1\x03\n" +
 	"\x0fUncheckedReason\x12 \n" +
 	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
@@ -4551,7 +4556,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	" UNCHECKED_REASON_IMPOSSIBLE_TIME\x10\t\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_PAST_TIME\x10\n" +
 	"\x12\x1f\n" +
-	"\x1bUNCHECKED_REASON_PAST_STATE\x10\v*n\n" +
+	"\x1bUNCHECKED_REASON_PAST_STATE\x10\v\x12!\n" +
+	"\x1dUNCHECKED_REASON_MISSING_STEP\x10\f*n\n" +
 	"\n" +
 	"CountsFrom\x12\x1b\n" +
 	"\x17COUNTS_FROM_UNSPECIFIED\x10\x00\x12\x14\n" +

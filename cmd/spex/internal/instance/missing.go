@@ -1,0 +1,46 @@
+package instance
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/lack"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// MissingStepJSON is a step that an instance lacks.
+type MissingStepJSON struct {
+	Action    string `json:"action"`               // empty if it is unknown
+	Reason    string `json:"reason"`               // `refused`, `dropped`, `too_late`, `lost` or `restore`
+	EventTime string `json:"event_time,omitempty"` // send the step with this time to end the mark
+}
+
+func missingStepsJSON(i *spexv1.Instance) (list []MissingStepJSON) {
+	for _, m := range i.GetMissingSteps() {
+		step := MissingStepJSON{Action: m.GetAction(), Reason: m.GetReason()}
+		if m.GetEventTime() != nil {
+			step.EventTime = m.GetEventTime().AsTime().Format(time.RFC3339Nano)
+		}
+		list = append(list, step)
+	}
+	return list
+}
+
+// lacks returns a line for each step that the instance lacks.
+func (i InstanceJSON) lacks() (lines []string) {
+	steps := i.MissingSteps
+	if i.LacksStep && len(steps) == 0 {
+		steps = []MissingStepJSON{{Reason: lack.TooLate}}
+	}
+	for _, m := range steps {
+		name := "a step"
+		if m.Action != "" {
+			name = fmt.Sprintf("the step %q", m.Action)
+		}
+		if m.EventTime != "" {
+			name += " of " + m.EventTime
+		}
+		lines = append(lines, name+", which "+lack.Why(m.Reason))
+	}
+	return lines
+}

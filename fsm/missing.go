@@ -1,0 +1,333 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// marker sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
+type marker struct{ *Shard }
+
+// unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
+const unknownAfterRestore = int64(7 * 24 * time.Hour)
+
+func (m marker) active() bool { return m.level >= feature.MissingSteps && !m.takesAsGiven }
+
+// applyRefusal applies the command RefuseStep.
+func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
+	step := c.GetStep()
+	switch {
+	case c.GetMissing() == "":
+		m.noteRefused(step, c.GetReason())
+		return refuse(c.GetReason(), "an earlier step of the same instance was refused")
+	case !m.active():
+		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
+	}
+	m.markIfErased(step.GetKey())
+	if !m.hasCome(step) {
+		m.mark(step, strings.Clone(c.GetMissing()), m.now)
+	}
+	return Result{}
+}
+
+// hasCome reports whether a step has overtaken the news that it is missing.
+func (m marker) hasCome(c *statev1.Step) bool {
+	rec := m.record(KeyOf(c.GetKey()))
+	if rec.instance() == nil {
+		return false
+	}
+	e, found := rec.window.Find(c.GetRequestId())
+	h := &rec.live.history
+	return c.GetAction() == spec.Initialisation || found && h.has(e.Seq) && h.at(e.Seq).t.Action == c.GetAction()
+}
+
+// noteRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
+// was meant only under a condition, or that it comes again.
+func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
+	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" {
+		return
+	}
+	switch why {
+	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
+		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
+	default:
+		return
+	}
+	if m.record(KeyOf(c.GetKey())).instance() != nil && !m.hasCome(c) {
+		m.mark(c, lack.Refused, m.now)
+	}
+}
+
+// mark notes that a step is missing, if its sender may write the instance.
+func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
+	mode := c.GetObservation().GetMode()
+	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
+	if !m.active() || fromLog(c) || noStep {
+		return
+	}
+	rec := m.record(KeyOf(c.GetKey()))
+	in := rec.instance()
+	if in == nil {
+		m.markIdentifier(rec, c, reason, arrived)
+		return
+	}
+	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.incarnation
+	if otherInstance || outside(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.rules.GetEventClock() {
+		return
+	}
+	p := m.spec(in.spec)
+	missing := p.missingStep(in, c, reason, arrived)
+	if in.missing.Find(missing.Request, missing.Event) >= 0 {
+		return
+	}
+	draft := *in
+	draft.missing = in.missing.With(missing)
+	x := excuser{&m.judge, p, rec.key, in}
+	first := x.firstAfter(missing)
+	var v *revision
+	if first <= in.seq && m.moves(p, in) {
+		v = m.revise(rec, p, &draft, first)
+	}
+	in.missing = draft.missing
+	switch {
+	case v != nil && v.refused == nil:
+		v.missing = reason
+		m.adopt(rec, v)
+	case first <= in.seq:
+		x.withdrawSteps(rec, missing)
+	}
+	x.withdrawDeadlines(rec)
+	m.put(rec)
+}
+
+// markIdentifier keeps a mark for an instance that has yet to begin. rec may be nil.
+func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arrived int64) {
+	if rec == nil {
+		crowded := m.records.len()-m.live >= m.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
+		mayBeErased := len(m.erasedBegins.batches) > 0
+		if crowded || mayBeErased {
+			return
+		}
+		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
+	}
+	missing := newMissingStep(c, reason, arrived)
+	if rec.incarnation|c.GetIncarnation() != 0 || len(rec.unborn) == lack.MaxSteps || rec.unborn.Find(missing.Request, missing.Event) >= 0 {
+		return
+	}
+	for _, name := range scopeOf(c) {
+		if scope(c.GetSpecs()).has(name) {
+			missing.Specs = append(missing.Specs, strings.Clone(name))
+		}
+	}
+	if len(missing.Specs) < len(scopeOf(c)) {
+		return
+	}
+	rec.unborn, rec.deletedAt = rec.unborn.With(missing), m.now
+	m.put(rec)
+}
+
+// marks returns where a record keeps its marks.
+func (r *record) marks() *lack.Steps {
+	if r.live != nil {
+		return &r.live.missing
+	}
+	return &r.unborn
+}
+
+// missingFor returns the marks that a new instance of a specification takes over from its identifier.
+func (r *record) missingFor(name string) (marks lack.Steps) {
+	for _, m := range r.unborn {
+		if scope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
+			m = proto.CloneOf(m)
+			m.Specs = nil
+			marks = append(marks, m)
+		}
+	}
+	return marks
+}
+
+// lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
+func (m marker) lostBeginning(rec *record, st heldStep) bool {
+	if !m.active() || rec != nil && rec.incarnation != 0 {
+		return false
+	}
+	r := m.restore
+	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.state.GetStepsLost()
+	if lossy && r.ended <= st.at && st.at < r.ended+unknownAfterRestore {
+		return true
+	}
+	return rec != nil && slices.ContainsFunc(rec.unborn, func(one *statev1.MissingStep) bool {
+		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).has)
+		return shared && slices.Contains(one.Actions, spec.Initialisation)
+	})
+}
+
+// markRestored marks an instance of a backup that was under way. A source reads again what a restore has lost, or reports a gap.
+func (m marker) markRestored(rec *record) {
+	in := rec.live
+	if in == nil || !m.active() || !m.restore.state.GetStepsLost() {
+		return
+	}
+	p := m.spec(in.spec)
+	if p == nil || in.history.len() == 0 || in.rules.GetEventClock() || !rec.sharedWithService() {
+		return
+	}
+	_, expects := rules.Next(in.rules)
+	over := p.isFinal(in.state) || m.endingOf(p, in.state) == finished
+	if over && !expects && !p.ruleSet.Remembers(p.table().Staying(in.state)) {
+		return
+	}
+	last := in.history.at(in.latest())
+	from := last.when(0, 0).NotAfter
+	for _, d := range in.rules.GetDeadlines() { // what was reported before the backup stands
+		if d.Overdue {
+			from = max(from, d.Due+1)
+		}
+	}
+	if last.idled() {
+		from = max(from, p.idleDueAfter(last)+1)
+	}
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq})
+}
+
+// hashesOf returns the hashes by which a mark recognises its step.
+func hashesOf(c *statev1.Step) (request, event uint64) {
+	what := cmp.Or(c.GetAction(), c.GetToState())
+	if c.GetRequestId() != "" {
+		request = requests.HashOf(requests.Step, what, c.GetRequestId())
+	}
+	return request, requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
+}
+
+// newMissingStep returns the mark for a step, as far as the step alone tells.
+func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
+	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
+	m.Request, m.Event = hashesOf(c)
+	if c.GetAction() != "" {
+		m.Actions = []string{strings.Clone(c.GetAction())}
+	}
+	if at := c.GetEventTime(); at != 0 {
+		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
+		m.EventTime, m.From = at, min(at, arrived)
+		m.Until = min(m.From+doubt, arrived)
+	}
+	return m
+}
+
+// missingStep returns the mark for a step of an instance.
+func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
+	m := newMissingStep(c, reason, arrived)
+	m.Seq = in.seq
+	if c.GetAction() == "" && c.GetToState() != "" {
+		m.Actions = p.actionsInto(c.GetToState())
+	}
+	switch {
+	case m.EventTime == 0 && p.ruleSet.Counts(c.GetAction()): // the next refund need not be this one
+		m.Event = 0
+	case m.EventTime == 0:
+	case p.definition.GetArrivalOrder(), p.beforeBeginning(in, m.Until):
+		m.EventTime, m.From, m.Until = 0, arrived, arrived
+	default:
+		m.Until = min(m.Until+p.rules.tolerance, arrived)
+		if in.history.has(in.seq) && in.history.at(in.seq).untimed() { // nothing tells which of such steps came before
+			m.Until = arrived
+		}
+		for st := range in.closeTo(&step{time: arrived, given: givenBy(c)}, in.seq) {
+			m.From = min(m.From, st.happened())
+		}
+	}
+	return m
+}
+
+// actionsInto returns the action of each transition that leads to a state.
+func (p *specState) actionsInto(state string) (actions []string) {
+	for _, t := range p.waysOf("", state) {
+		actions = append(actions, t.Action)
+	}
+	return actions
+}
+
+// placeAfterAll is the part of placeStep for a step that was missing. Its mark ends, unless the mark has excused a finding that
+// cannot be judged again.
+func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
+	in := rec.live
+	i := in.missing.Find(hashesOf(c))
+	if i < 0 {
+		return res, false
+	}
+	first := excuser{&m.judge, p, rec.key, in}.firstAfter(in.missing[i])
+	followed, excused := first <= in.seq, in.possible.GetExcused()
+	if (followed || excused) && req.is(movable) && m.moves(p, in) {
+		draft, placed := *in, *req
+		draft.missing = in.missing.Without(i)
+		placed.mark(arrivedLate, req.precedes(in.history.at(in.latest())))
+		if bases := in.bases(first); len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
+			first = bases[0].Seq + 1
+		}
+		if res, done = m.insertStep(rec, p, draft, c, &placed, first); done {
+			return res, true
+		}
+	}
+	if followed && excused {
+		res, done = m.takeUnplaced(rec, p, c, req, true)
+		in.missing = in.missing.Anonymous(i)
+		m.put(rec)
+		return res, done
+	}
+	if followed {
+		in.bar()
+	}
+	in.missing = in.missing.Without(i)
+	if len(in.missing) == 0 && !excused {
+		in.possible = nil
+	}
+	m.put(rec)
+	return res, false
+}
+
+// excuseByUnplaced withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
+// mark, since the totals are whole from that step on.
+func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req *request) {
+	in := rec.live
+	if !m.active() || in.rules.GetBroken() == 0 {
+		return
+	}
+	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived)
+	in.missing = append(slices.Clip(marks), late)
+	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
+	in.missing = marks
+	m.put(rec)
+}
+
+// MissingStep is a step that an instance lacks.
+type MissingStep struct {
+	// Action is empty if it is unknown. Reason is that of spexv1.MissingStep.
+	Action, Reason string
+	// EventTime is zero if it is unknown.
+	EventTime time.Time
+}
+
+// MissingSteps lists the steps that the instance lacks.
+func (v *InstanceView) MissingSteps() (list []MissingStep) {
+	for _, m := range v.missing {
+		one := MissingStep{Reason: m.Reason, EventTime: eventTime(m.EventTime)}
+		if len(m.Actions) == 1 {
+			one.Action = m.Actions[0]
+		}
+		list = append(list, one)
+	}
+	return list
+}

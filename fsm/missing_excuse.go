@@ -1,0 +1,265 @@
+package fsm
+
+import (
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// excuser decides what the missing steps of one instance could explain. That is unchecked, and no finding.
+type excuser struct {
+	*judge
+	p   *specState
+	key Key
+	in  *instance
+}
+
+// excused reports whether the transition of a step is unchecked.
+func (st *step) excused() bool { return st.hasExcuse(false) }
+
+// excuses reports whether the transition of a step is unchecked. r may be nil.
+func (r *record) excuses(ref StepRef) bool {
+	in := r.instance()
+	if in == nil || in.incarnation != ref.Incarnation {
+		return false
+	}
+	return in.history.has(ref.Seq) && in.history.at(ref.Seq).excused()
+}
+
+// hasExcuse reports whether the timeout after a step is unchecked, or else its transition.
+func (st *step) hasExcuse(ofTimeout bool) bool {
+	for _, f := range st.findings.List() {
+		if isExcuse(f) && len(f.Key) > 0 == ofTimeout {
+			return true
+		}
+	}
+	return false
+}
+
+// isExcuse reports whether a finding stands for an unchecked transition or timeout.
+func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
+
+// mayBeExcused reports whether a late step may still withdraw the findings of a step, although a learned model cannot move it.
+func (s *judge) mayBeExcused(p *specState, in *instance, st *step) bool {
+	live := st.eventTime != 0 && !in.rules.GetEventClock()
+	return live && s.entry.level >= feature.MissingSteps && s.heedsOrder(p) && !s.looksUp(p)
+}
+
+// before returns the steps that may be missing before a step.
+func (x excuser) before(seq uint64, st *step) lack.Steps {
+	h, at := &x.in.history, st.when(seq, 0).Time
+	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
+		return m.EventTime == 0 && st.is(arrivedLate) && h.has(m.Seq) && at < h.at(m.Seq).happened()
+	}
+	return slices.DeleteFunc(x.in.missing.Before(seq, at+st.doubt(), x.p.rules.tolerance), passed)
+}
+
+// since returns the time from which a missing step may follow a step. Any step may follow the beginning.
+func (x excuser) since(seq uint64) int64 {
+	if !x.in.history.has(seq) || seq == 1 && !x.in.adopted {
+		return math.MinInt64
+	}
+	return x.in.history.at(seq).when(seq, 0).NotAfter
+}
+
+// firstAfter returns the lowest sequence number among the steps that may follow a missing one, or else the next number.
+func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
+	h := &x.in.history
+	for seq := max(h.first, 2); h.has(seq); seq++ {
+		st := h.at(seq)
+		if len(lack.Steps{m}.Before(seq, st.when(seq, 0).Time+st.doubt(), x.p.rules.tolerance)) > 0 {
+			return seq
+		}
+	}
+	return x.in.seq + 1
+}
+
+// lacks returns rules.Step.Lacks for a step of the history.
+func (x excuser) lacks(seq uint64) func(action string) string {
+	missing, possible := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
+	return func(action string) string {
+		for _, m := range missing {
+			if slices.Contains(m.Actions, action) || len(m.Actions) == 0 && slices.Contains(possible, action) {
+				return m.Reason
+			}
+		}
+		return ""
+	}
+}
+
+// cross follows the instance through the steps that may be missing since a time, and through the step seq.
+func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
+	t, table := *st.t, x.p.table()
+	from := []string{t.From}
+	if !table.HasState(t.From) && !x.looksUp(x.p) {
+		from = append(from, x.p.standsFor(t.From)...)
+	}
+	missing := x.before(seq, st).After(since)
+	c := missing.Cross(x.p.graph(), x.in.possible, lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To})
+	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.looksUp(x.p)
+	placeUnknown := learning && len(from) == 1 && !table.HasState(t.From)
+	switch {
+	case st.kind.afterGap(), !learning && x.p.find(t) != nil:
+		c.To = nil
+	case placeUnknown && len(missing) > 0 && table.HasAction(t.Action):
+		c.From, c.To = t.From, []string{t.To}
+	}
+	return c
+}
+
+// leads returns lack.Step.Leads.
+func (x excuser) leads(st *step) func(state string) []string {
+	t, table := *st.t, x.p.table()
+	named := st.kind != stepReported || st.is(namedState)
+	if !named && st.eventTime == 0 { // a history does not tell whether such a request had a state
+		derived, _ := x.targetFrom(x.p, x.key, t.From, t.Action)
+		named = derived != t.To
+	}
+	ownName := !x.looksUp(x.p) && !table.HasState(t.To)
+	return func(state string) []string {
+		var allowed bool
+		switch {
+		case st.kind == stepInferred:
+			allowed = state == t.To || x.p.actionBetween(state, t.To) != spec.Unknown
+		case st.kind != stepReported:
+			allowed = state == t.To
+		case !named || ownName:
+			return slices.Concat(table.Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
+		default:
+			moved := model.Transition{From: state, Action: t.Action, To: t.To}
+			_, forbidden := table.Find(moved)
+			allowed = forbidden == "" || x.p.accepted.Has(moved)
+		}
+		if !allowed {
+			return nil
+		}
+		return []string{t.To}
+	}
+}
+
+// crossNext is cross for the step that is about to be judged. If missing steps explain the step, it also returns its ruling.
+func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r ruling) {
+	seq := req.again
+	if seq == 0 {
+		seq = x.in.seq + 1
+	}
+	next := step{t: &t, time: x.entry.now, given: req.given, evidence: req.evidence, kind: req.step}
+	c = x.cross(seq, &next, x.since(x.in.latest()))
+	if !c.Explains() {
+		return c, r
+	}
+	if x.p.table().HasState(t.To) && !slices.Contains(c.To, t.To) {
+		t.To = c.To[0]
+	}
+	if t.Action == spec.Unknown {
+		t.Action = x.p.actionBetween(c.From, t.To)
+	}
+	return c, ruling{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
+}
+
+// pass notes the result of cross for a step that is in the history.
+func (x excuser) pass(seq uint64, c lack.Crossing) {
+	t := x.in.history.at(seq).t
+	x.in.possible = c.After(x.in.possible, t.To)
+	if c.Explains() {
+		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action})
+	}
+}
+
+// excuse notes that a finding is unchecked: in the history, at the instance, and for its first one in the ledger.
+func (x excuser) excuse(f *typesv1.Finding) {
+	in := x.in
+	in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
+	if x.replaying == nil {
+		x.countDoubt(x.key, in, ledger.LacksStep, in.possible.GetExcused(), true)
+	}
+	in.possible = &statev1.Possibilities{States: in.possible.GetStates(), Actions: in.possible.GetActions(), Excused: true}
+}
+
+// mayHaveMet reports whether a finding is about a deadline or a timeout that a missing step may have met.
+func (x excuser) mayHaveMet(f *typesv1.Finding) bool {
+	if f.Deadline == nil || f.Withdrawn {
+		return false
+	}
+	due := f.Deadline.AsTime().UnixNano()
+	if f.Kind == rules.Timeout {
+		return x.mayHaveLeft(f.Seq, f.Key[0], due)
+	}
+	missing := x.in.missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))
+	stillOpen := missing.After(x.since(x.in.latest())).Unnamed()
+	return slices.ContainsFunc(x.p.ruleSet.Expects(f.Rule), func(action string) bool {
+		return stillOpen || missing.Name(action) || missing.Unnamed() && slices.Contains(x.in.possible.GetActions(), action)
+	})
+}
+
+// opened is since for a step that may have left the history, and then tells nothing.
+func (x excuser) opened(seq uint64) int64 {
+	if !x.in.history.has(seq) {
+		return math.MaxInt64
+	}
+	return x.since(seq)
+}
+
+// mayHaveLeft reports whether the instance may have made progress from the state after a step by a time, or was never in that state.
+func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
+	earlier, table := x.in.missing.By(due), x.p.table()
+	if len(earlier) > 0 && len(x.in.possible.GetStates()) > 0 && state == x.in.state {
+		return true
+	}
+	progresses := func(action string) bool {
+		allowed := table.Enables(state, action) || !table.HasState(state) && table.HasAction(action)
+		return allowed && !table.OnlyStays(action)
+	}
+	return slices.ContainsFunc(earlier.After(x.since(seq)), func(m *statev1.MissingStep) bool {
+		return len(m.Actions) == 0 || slices.ContainsFunc(m.Actions, progresses)
+	})
+}
+
+// excusesDeadline makes a finding unchecked if a missing step may have met its deadline, and reports whether it did.
+func (x excuser) excusesDeadline(f *typesv1.Finding) bool {
+	if len(x.in.missing) == 0 || !x.mayHaveMet(f) {
+		return false
+	}
+	x.p.ruleSet.Drop(x.in.rules, f)
+	if x.in.rules != nil && !x.stands(rules.Overdue, f.Rule) {
+		x.in.rules.Late &^= 1 << uint(x.p.ruleSet.Index(f.Rule))
+	}
+	x.excuse(f)
+	return true
+}
+
+// excusesIdling is excusesDeadline for the transition timeout after a step.
+func (x excuser) excusesIdling(seq uint64, due int64) bool {
+	if len(x.in.missing) == 0 {
+		return false
+	}
+	t := x.in.history.at(seq).t
+	if !x.mayHaveLeft(seq, t.To, due) {
+		return false
+	}
+	if x.in.rules != nil && seq == x.in.latest() {
+		x.in.rules.IdleDue = 0
+	}
+	x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action, Key: []string{t.To}})
+	return true
+}
+
+// stands reports whether the history has a finding of a rule that is not withdrawn.
+func (x excuser) stands(kind typesv1.ReportKind, rule string) bool {
+	h := &x.in.history
+	standing := func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn }
+	for seq := h.first; h.has(seq); seq++ {
+		if st := h.at(seq); st.shift != unplaced && slices.ContainsFunc(st.findings.List(), standing) {
+			return true
+		}
+	}
+	return false
+}

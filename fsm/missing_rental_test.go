@@ -1,0 +1,211 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// rental is a shard with the one instance "a", for tests that ask only what is held against it in the end.
+type rental struct {
+	*testing.T
+	shard *Shard
+	level uint32
+	now   time.Time
+	lines []string
+}
+
+var (
+	rentalKey  = Key{"default", "a"}
+	rentalSpec = SpecKey{"default", "rental", 1}
+)
+
+// newRental installs a file of testdata/observe. The name "sealed" stands for a learned model that has seen every transition.
+func newRental(t *testing.T, file string, level uint32) *rental {
+	r := &rental{T: t, shard: NewShard(), level: level, now: base.Add(10 * time.Minute)}
+	r.shard.SetCacheBytes(0)
+	if file != "sealed" {
+		r.apply(installFileAs(t, file, rentalSpec))
+		return r
+	}
+	r.apply(installFileAs(t, "rental_learned", rentalSpec))
+	p := r.shard.spec(rentalSpec)
+	c := &statev1.ModelContent{FromVersion: p.modelVersion, Version: p.modelVersion + 1}
+	for _, state := range []string{"new", "paid", "lent", "closed"} {
+		for _, tr := range p.graph().Into(state) {
+			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(tr), Version: c.Version})
+		}
+	}
+	r.apply(extendCommand(rentalSpec, inline(t, c)))
+	r.apply(modeCommand(rentalSpec, sealed, p.modeRevision+1, c.Version))
+	return r
+}
+
+func (r *rental) apply(cmd *statev1.Command) {
+	r.now = r.now.Add(time.Millisecond)
+	entry := &statev1.Entry{FeatureLevel: r.level, TimeUnixNano: r.now.UnixNano(), Commands: []*statev1.Command{cmd}}
+	if _, err := r.shard.Apply(r.shard.applied+1, marshal(r, entry)); err != nil {
+		r.Fatalf("%v after %s", err, r)
+	}
+}
+
+func (r *rental) String() string { return strings.Join(r.lines, "; ") }
+
+// play applies lines that semicolons separate. A step is its action with the options of TestOrderScenarios.
+func (r *rental) play(script string) {
+	for line := range strings.SplitSeq(script, ";") {
+		words := strings.Fields(line)
+		r.lines = append(r.lines, strings.TrimSpace(line))
+		switch words[0] {
+		case "wait":
+			r.wait()
+			continue
+		case "judge":
+			r.judge()
+			continue
+		case "restore", "move":
+			r.restore(words[0] == "move")
+			continue
+		case "begin":
+			words = []string{"init", "a", "rental:1", "t=1s"}
+		default:
+			words = append([]string{"see", "a", words[0], "-"}, words[1:]...)
+		}
+		r.apply(timedLine(args{s: &scenario{T: r.T, now: r.now}, at: line, words: words}, r.shard))
+	}
+}
+
+// wait lets all deadlines pass.
+func (r *rental) wait() {
+	r.now = r.now.Add(3 * time.Hour)
+	for range 10 {
+		due, _ := r.shard.Due(r.now, 1)
+		if len(due) == 0 {
+			return
+		}
+		r.apply(due[0].Command())
+	}
+	r.Fatalf("the timers come to no rest after %s", r)
+}
+
+// judge forbids the steps that await a verdict, since the sealed model has all that are allowed.
+func (r *rental) judge() {
+	for _, w := range r.shard.awaiting.Items() {
+		r.apply(verdictCommand(w.ref, &typesv1.Judgement{
+			Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: model.ReasonActionNotEnabled,
+			SpecVersion: 1, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion,
+		}))
+	}
+}
+
+// restore loads the instance again as a restore does. The counts of the shard stay, as those of a backup would.
+func (r *rental) restore(nothingLost bool) {
+	state := &statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING, StepsLost: !nothingLost}
+	r.shard.restore.set(state, 0)
+	content := &statev1.RestoredRecords{}
+	if rec := r.shard.records.peek(rentalKey); rec != nil {
+		_ = rec.records(func(one *statev1.Record) error {
+			content.Records = append(content.Records, proto.CloneOf(one))
+			return nil
+		})
+	}
+	r.apply(&statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: inline(r, content)}}})
+	end := &statev1.Restore{Revision: 2, Phase: statev1.RestorePhase_RESTORE_PHASE_COMPLETE, StepsLost: !nothingLost}
+	r.apply(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: end}})
+}
+
+// accusations returns what the counts of the shard hold against the instance.
+func (r *rental) accusations() (list []string) {
+	add := func(name string, found, withdrawn uint64) {
+		if withdrawn > found {
+			r.Fatalf("%s is withdrawn more often than found after %s", name, r)
+		}
+		list = append(list, slices.Repeat([]string{name}, int(found-withdrawn))...)
+	}
+	for _, d := range r.shard.Deviations("default", "") {
+		add(d.Transition.Action, d.Count, d.Withdrawn)
+	}
+	entries, _ := r.shard.Ledger("default", "")
+	for _, e := range entries {
+		switch e.Kind {
+		case ledger.Broken, ledger.Overdue:
+			add(e.Rule, e.Count, e.Withdrawn)
+		case ledger.Timeout, ledger.Lost, ledger.Step:
+			add(lowerName(e.Kind, "REPORT_KIND_"), e.Count, e.Withdrawn)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// outcome returns the accusations, and in brackets why the instance is unchecked. It reads them from a snapshot, and checks that the
+// instance agrees with the counts.
+func (r *rental) outcome() string {
+	r.judge()
+	snapshot := dump(r, r.shard)
+	r.shard = NewShard()
+	if err := r.shard.Restore(bytes.NewReader(snapshot)); err != nil {
+		r.Fatalf("%v after %s", err, r)
+	}
+	list := r.accusations()
+	v, exists := r.shard.Instance(rentalKey)
+	if !exists {
+		return strings.Join(list, " ")
+	}
+	broken, overdue, _ := v.Rules()
+	looksFaulty := v.Conformance == conformance.Forbidden || v.Overdue() || len(broken)+len(overdue) > 0
+	if len(list) == 0 && (looksFaulty || v.involved != nil) {
+		r.Fatalf("nothing is listed, but the instance is %s with %v, %v and %v after %s", v.Conformance, broken, overdue, v.involved, r)
+	}
+	doubt := func(is bool, text string) {
+		if is {
+			list = append(list, text)
+		}
+	}
+	doubt(v.LacksStep, "(lacks)")
+	doubt(r.counted(ledger.LacksStep), "(excused)")
+	doubt(v.OrderUnknown && r.counted(ledger.OrderUnknown), "(order)")
+	doubt(v.ImpossibleTime(), "(time)")
+	return strings.Join(list, " ")
+}
+
+func (r *rental) counted(why ledger.Outcome) bool {
+	entries, _ := r.shard.Ledger("default", "")
+	for _, e := range entries {
+		if e.Key == ledger.OutcomeKey("default", "rental", "", why) {
+			return e.Count != e.Withdrawn
+		}
+	}
+	return false
+}
+
+// rentalCase is a script with its outcome, and with that at the level before unless that is empty. There, "-" is no finding.
+type rentalCase struct{ name, file, script, want, before string }
+
+func playRentals(t *testing.T, level uint32, cases []rentalCase) {
+	for _, tt := range cases {
+		t.Run(tt.name, func(t *testing.T) {
+			play := func(level uint32, want string) {
+				r := newRental(t, tt.file, level)
+				r.play(tt.script)
+				if got := r.outcome(); got != want {
+					t.Errorf("level %d: got %q, want %q", level, got, want)
+				}
+			}
+			play(level, tt.want)
+			if tt.before != "" {
+				play(level-1, strings.TrimPrefix(tt.before, "-"))
+			}
+		})
+	}
+}

@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
+	"github.com/spexio/spex/internal/verdict/lack"
+)
+
+func TestWhatAMissingStepExplains(t *testing.T) {
+	const excused, marked = "(lacks) (excused)", "(lacks)"
+	playRentals(t, feature.MissingSteps, []rentalCase{
+		{"the next step", "rental", "begin; pay t=10s missing=refused; close t=20s", excused, "close"},
+		{"a step that came first", "rental", "begin; close t=20s; pay t=10s missing=dropped", excused, "close"},
+		{"not a step before it", "rental", "begin; close t=10s; pay t=20s missing=dropped", "close (lacks)", ""},
+		{"not a step before it, without times", "rental", "begin; close; pay missing=refused", "close (lacks)", ""},
+		{"not another action", "rental", "begin; charge t=10s missing=refused; close t=20s", "close (lacks)", ""},
+		{"past a step that keeps the state", "rental", "begin; pay t=10s missing=refused; charge n=1 t=20s; close t=30s", excused, ""},
+		{"only once", "rental", "begin; pay t=5s; lend t=10s missing=refused; return t=20s; return t=30s", "return " + excused, ""},
+		{"not a double payment", "rental", "begin; pay t=10s missing=refused; pay t=20s; pay t=30s", "pay (lacks)", ""},
+		{"not a count that is too high", "rental", "begin; insure t=10s missing=refused; insure t=20s; insure t=30s", "once (lacks)", ""},
+		{"nor if it is learned", "sealed", "begin; insure t=20s; insure t=30s; insure t=10s missing=refused", "once (lacks)", ""},
+		{"a sum", "rental", "begin; credit n=5 t=20s; charge t=10s missing=refused", marked, "covered"},
+		{"a deadline", "rental", "begin; pay t=5s; lend t=10s; return t=20s missing=refused; wait", excused, "back"},
+		{"a reported deadline", "rental", "begin; pay t=5s; lend t=10s; wait; return t=20s missing=dropped; wait", excused, ""},
+		{"not if it was late itself", "rental", "begin; pay t=5s; lend t=10s; wait; return t=2h missing=dropped", "back (lacks)", ""},
+		{"the timeout of a state", "rental", "begin; pay missing=refused; wait", excused, "timeout"},
+		{"not if it keeps the state", "rental", "begin; charge missing=refused; wait", "timeout (lacks)", ""},
+		{"the transition timeout", "errand", "begin; pay t=5s; close t=9s missing=refused; wait", excused, "timeout"},
+		{"a reported transition timeout", "errand", "begin; pay t=5s; wait; close t=9s missing=dropped; wait", excused, ""},
+		{"a reused request id", "rental", "begin; charge n=1 id=1 t=5s; pay id=1 t=10s; close t=20s", excused, "close"},
+		{"a step before the beginning", "rental", "pay t=10s missing=dropped; begin; close t=20s", excused, "close"},
+		{"a beginning", "rental", "__initialisation__ missing=dropped; pay id=1 after=__initialisation__; wait", "", "lost_step"},
+		{"nothing for another team", "rental", "begin; pay t=10s only=loan missing=refused; close t=20s", "close", ""},
+		{"nor before the beginning", "rental", "pay t=10s only=loan missing=refused; begin; close t=20s", "close", ""},
+
+		{"it comes in time", "rental", "begin; pay missing=refused; pay; close", "", ""},
+		{"it comes late", "rental", "begin; pay t=10s missing=refused; close t=20s; pay t=10s", "", ""},
+		{"it comes after its deadline", "rental", "begin; pay t=10s missing=refused; wait; pay t=10s; wait", "", ""},
+		{"it comes and explains nothing", "rental", "begin; charge t=10s missing=refused; credit n=5 t=20s; charge n=1 t=10s", "covered", ""},
+		{"it comes without a place", "rental", "begin; pay missing=refused; close; pay", excused, ""},
+		{"it comes twice", "rental", "begin; pay missing=refused; close; pay; pay", "pay " + excused, ""},
+		{"it overtakes the news", "rental", "begin; pay id=1 t=10s; pay id=1 t=10s missing=dropped", "", ""},
+
+		{"late for a learning model", "rental_learned", "begin; close t=20s; pay t=10s", excused, "close"},
+		{"late for a sealed model", "sealed", "begin; close t=20s; judge; pay t=10s", excused, "close"},
+		{"late for a pending step", "sealed", "begin; close t=20s; pay t=10s", excused, "close"},
+		{"late and taken at the end", "sealed", "begin; credit n=5 t=20s; charge n=5 t=10s; credit n=1 t=30s", "covered " + excused, "covered covered"},
+		{"overtaken by a step without a time", "rental", "begin; close; pay t=10s", excused, "close pay"},
+		{"a close step of a sealed model", "sealed", "begin; close t=10.1s by=b; pay t=10.102s by=a", excused, "close pay"},
+		{"beyond the history", "rental", "begin" + strings.Repeat("; credit n=1 t=20s", 40) + "; charge n=40 t=10s", excused, ""},
+
+		{"a restore", "rental", "begin; restore; close t=11m", excused, "close"},
+		{"a timeout after a restore", "rental", "begin; restore; wait", excused, "timeout"},
+		{"an instance that the backup lacks", "rental", "restore; pay id=1 after=__initialisation__; wait", "", "lost_step"},
+		{"not a fault after the restore", "rental", "begin; restore; pay; pay; insure; insure; lend; wait", "back once pay (lacks)", ""},
+		{"not a finding from before", "rental", "begin; lend t=10s; wait; restore; charge n=1 t=5s; wait", "back lend (lacks)", ""},
+		{"not a finished instance", "errand", "begin; pay; close; restore", "", ""},
+		{"not a planned move", "rental", "begin; move; close", "close", ""},
+	})
+}
+
+func TestMarksAreBounded(t *testing.T) {
+	r := newRental(t, "rental", FeatureLevel)
+	r.play("begin")
+	for i := range 3 * lack.MaxSteps {
+		r.play(fmt.Sprintf("charge t=%ds missing=dropped", 2+i))
+	}
+	r.play("pay t=200s missing=dropped; close t=300s")
+	v, _ := r.shard.Instance(rentalKey)
+	if got := r.outcome(); len(v.MissingSteps()) != lack.MaxSteps || got != "(lacks) (excused)" {
+		t.Errorf("%d marks, and %q", len(v.MissingSteps()), got)
+	}
+}
+
+// rentalIsCorrect is what the author of rental.yaml means, without the deadlines. All amounts are 1.
+func rentalIsCorrect(actions []string) bool {
+	moves := map[string][2]string{"pay": {"new", "paid"}, "lend": {"paid", "lent"}, "return": {"lent", "paid"}, "close": {"paid", "closed"}}
+	state, count := "new", map[string]int{}
+	for _, action := range actions {
+		count[action]++
+		if count["credit"] > count["charge"] || count["insure"] > 1 {
+			return false
+		}
+		if move, moving := moves[action]; moving {
+			if move[0] != state {
+				return false
+			}
+			state = move[1]
+		}
+	}
+	return true
+}
+
+var rentalActions = []string{"pay", "lend", "return", "charge", "credit", "insure"}
+
+// correctRental returns a finished rental with at least some steps.
+func correctRental(dice *rand.Rand, steps int) (actions []string) {
+	take := func(action string) {
+		if rentalIsCorrect(append(actions, action)) {
+			actions = append(actions, action)
+		}
+	}
+	for len(actions) < steps {
+		take(rentalActions[dice.IntN(len(rentalActions))])
+	}
+	take("pay")
+	take("return")
+	take("close")
+	return actions
+}
+
+// TestACorrectInstanceIsNeverAccused loses steps, sends some of them after all, and lets one sender fall behind.
+func TestACorrectInstanceIsNeverAccused(t *testing.T) {
+	dice := rand.New(rand.NewPCG(seed.First(), 1))
+	for round := range long.Pick(600, 6000) {
+		file := []string{"rental", "rental_learned", "sealed"}[round%3]
+		var queues [2][]string
+		var again []string
+		whole := true
+		for i, action := range correctRental(dice, dice.IntN(9)) {
+			line := fmt.Sprintf("%s n=1 id=%d t=%ds", action, i+1, 10+5*i)
+			switch dice.IntN(8) {
+			case 0:
+				whole = false
+				line += " missing=dropped"
+			case 1:
+				again = append(again, line)
+				line += " missing=refused"
+			}
+			sender := dice.IntN(2)
+			queues[sender] = append(queues[sender], line)
+		}
+		r := newRental(t, file, FeatureLevel)
+		r.play("begin")
+		for len(queues[0])+len(queues[1]) > 0 {
+			switch n := dice.IntN(20); {
+			case n == 19:
+				r.play("wait")
+			case n > 15:
+				r.play("judge")
+			case len(queues[n/12]) > 0:
+				r.play(queues[n/12][0])
+				queues[n/12] = queues[n/12][1:]
+			}
+		}
+		r.play(strings.Join(slices.Concat(again, []string{"wait"}), ";"))
+		got := r.outcome()
+		switch {
+		case len(r.accusations()) > 0, !whole && !strings.Contains(got, "(lacks)"), whole && file == "rental" && got != "":
+			t.Errorf("%s: %q after %s", file, got, r)
+		}
+	}
+}

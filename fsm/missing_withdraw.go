@@ -1,0 +1,211 @@
+package fsm
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A mark can come after the findings that its step could explain. Where no replay reaches them, this file withdraws them in place.
+
+// maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
+const maxForgotten = 10_000
+
+// adopter returns what takes back the counts of the instance.
+func (x excuser) adopter(rec *record) *adopter {
+	v := &revision{p: x.p, old: &replay{rec: rec}, missing: x.in.missing.Reason()}
+	return &adopter{judge: x.judge, revision: v, key: x.key, was: x.in, now: x.in}
+}
+
+// withdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
+func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
+	in, h, a := x.in, &x.in.history, x.adopter(rec)
+	in.bar()
+	in.possible = lack.Crossing{}.After(in.possible, "")
+	since := m.From
+	for _, seq := range h.upTo(in.latest(), h.len()) {
+		if seq > 1 {
+			c := x.cross(seq, h.at(seq), since)
+			if !x.accuses(seq) {
+				c.To = nil
+			}
+			if c.Explains() {
+				x.withdrawStep(a, seq)
+			}
+			x.pass(seq, c)
+			x.withdrawBroken(a, seq)
+		}
+		since = x.since(seq)
+	}
+	x.withdrawForgotten(a, m)
+	if len(a.withdrawn) == 0 {
+		return
+	}
+	x.recount()
+	rec.window.Revise(rec.incarnation, h.at(h.first).time, func(e *requests.Request) {
+		if h.has(e.Seq) {
+			st := h.at(e.Seq)
+			e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), x.p.afterForbidden(h, e.Seq, x.entry.level)
+		}
+	})
+}
+
+// accuses reports whether the transition of a step is held against the instance, or may be once it has its verdict.
+func (x excuser) accuses(seq uint64) bool {
+	st := x.in.history.at(seq)
+	return st.verdict != typesv1.Verdict_VERDICT_OK || x.in.trail.provedBy(seq) != nil
+}
+
+// withdrawStep takes back the ruling of a step. A step that awaits its verdict is left to applyVerdict.
+func (x excuser) withdrawStep(a *adopter, seq uint64) {
+	in := x.in
+	st := *in.history.at(seq)
+	if st.verdict != typesv1.Verdict_VERDICT_PENDING {
+		a.takeBackStep(seq)
+		if st.verdict == typesv1.Verdict_VERDICT_OK { // a learning model has taken it
+			a.takeBackOccurrence(x.p.key, x.occurrenceAt(x.p, x.key, in, seq))
+		}
+		st.verdict, st.judgement, st.origin = typesv1.Verdict_VERDICT_OK, nil, nil
+		in.history.set(seq, st)
+	}
+	if in.trail.provedBy(seq) == nil {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(in.trail.violations), func(v *violation) bool { return v.record.GetSeq() == seq })
+	in.trail = new(*in.trail)
+	in.trail.violations = others
+	if len(others) == 0 {
+		in.trail.at, in.trail.anywhere = x.p.share(x.p.frontiers.Anywhere()), true
+	}
+}
+
+// withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that.
+func (x excuser) withdrawBroken(a *adopter, seq uint64) {
+	h := &x.in.history
+	for _, f := range h.at(seq).findings.List() {
+		if f.Kind != rules.Broken || !a.versionOf(f).ruleSet.Explained(f, x.lacks(seq)) {
+			continue
+		}
+		a.takeBackFinding(f)
+		st := *h.at(seq)
+		st.findings = findingsOf(slices.DeleteFunc(slices.Clone(st.findings.List()), func(o *typesv1.Finding) bool { return o == f }))
+		h.set(seq, st)
+		x.excuse(f)
+	}
+}
+
+// takeBackFinding withdraws a stored finding, and returns the withdrawal.
+func (a *adopter) takeBackFinding(f *typesv1.Finding) *typesv1.Finding {
+	f = a.withdrawal(proto.CloneOf(f))
+	a.takeFinding(a.versionOf(f), a.key, a.was, f, false)
+	a.withdrawn = append(a.withdrawn, f.Seq)
+	return f
+}
+
+// withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
+func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
+	in, h := x.in, &x.in.history
+	forgotten := func(one *statev1.Involvement) bool {
+		kept := func(c *statev1.Charge) bool { return c.Seq == 0 || h.has(c.Seq) }
+		return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
+	}
+	if !slices.ContainsFunc(in.involved.GetList(), forgotten) {
+		return
+	}
+	charges := func(k ledger.Key) []*statev1.Charge {
+		id := x.deviationID(k)
+		if !forgotten(impact.Find(in.involved, id)) {
+			return nil
+		}
+		x.excuse(&typesv1.Finding{})
+		in.involved = impact.Unfold(in.involved, id, maxForgotten)
+		return impact.Find(in.involved, id).Charges
+	}
+	for _, rule := range x.p.ruleSet.Names(in.rules.GetBroken()) {
+		f := &typesv1.Finding{Kind: rules.Broken, Rule: rule}
+		if x.stands(rules.Broken, rule) || !x.p.ruleSet.Explained(f, x.lacks(h.first)) {
+			continue
+		}
+		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}) {
+			f.Seq = c.Seq
+			a.takeBackFinding(f)
+		}
+	}
+	if x.p.deviations.Len() > floodFrom {
+		return
+	}
+	for _, d := range x.p.deviations.Items() {
+		crossed := in.missing.Cross(x.p.graph(), nil, lack.Step{From: []string{d.t.From}, Leads: x.leads(&step{t: &d.t})})
+		if !crossed.Explains() {
+			continue
+		}
+		for _, c := range charges(ledger.Key{Kind: ledger.Step, Transition: d.t}) {
+			a.takeBackOccurrence(x.p.key, occurrence{ref: StepRef{x.key, in.incarnation, c.Seq}, t: d.t, at: h.at(h.first).time, event: c.Happened})
+		}
+	}
+}
+
+func (x excuser) deviationID(k ledger.Key) string {
+	k.Namespace, k.Spec = x.key.Namespace, x.p.key.Name
+	return k.ID()
+}
+
+// recount lets the instance forget the findings that were withdrawn.
+func (x excuser) recount() {
+	in, h := x.in, &x.in.history
+	for _, rule := range x.p.ruleSet.Names(in.rules.GetBroken()) {
+		charged := impact.Find(in.involved, x.deviationID(ledger.Key{Kind: ledger.Broken, Rule: rule})) != nil
+		if !charged && !x.stands(rules.Broken, rule) {
+			in.rules.Broken &^= 1 << x.p.ruleSet.Index(rule)
+		}
+	}
+	if h.first > 1 && in.involved != nil { // the worst step may have left the history
+		return
+	}
+	in.worst, in.offModel = "", false
+	for seq := h.first; h.has(seq); seq++ {
+		st := h.at(seq)
+		c, _ := x.p.conformanceAt(h, in.trail, seq)
+		if st.broken() || in.rules.GetBroken() != 0 {
+			in.worst = conformance.Forbidden
+		}
+		if c != conformance.OK && c != conformance.Pending {
+			in.worst = conformance.Worse(in.worst, c)
+			in.offModel = in.offModel || st.verdict != typesv1.Verdict_VERDICT_OK
+		}
+	}
+}
+
+// withdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
+func (x excuser) withdrawDeadlines(rec *record) {
+	in, h, a := x.in, &x.in.history, x.adopter(rec)
+	withdraw := func(findings []*typesv1.Finding) {
+		for _, f := range findings {
+			if x.mayHaveMet(f) {
+				in.keep(a.takeBackFinding(f))
+				x.excusesDeadline(f)
+			}
+		}
+	}
+	for seq := h.first; h.has(seq); seq++ {
+		st := h.at(seq)
+		if st.idled() && x.excusesIdling(seq, x.p.idleDueAfter(st)) {
+			in.keep(a.takeBackTimeout(x.p, seq))
+			in.timedOut = flagIf(in.timedOut != seq, in.timedOut)
+		}
+		withdraw(st.findings.List())
+	}
+	withdraw(x.p.ruleSet.Reported(in.rules)) // their steps have left the history
+	if len(a.withdrawn) > 0 {
+		in.saved = slices.DeleteFunc(slices.Clone(in.saved), func(old *statev1.SavedState) bool { return anyOverdue(old.Rules) })
+	}
+}

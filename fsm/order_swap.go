@@ -1,0 +1,170 @@
+package fsm
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/timeline"
+)
+
+// The times of close steps of different processes prove no order. If an instance is correct with such steps swapped, it follows
+// that order, and counts as unchecked.
+
+const (
+	// maxSwaps bounds the orders with swapped steps that one revision tries.
+	maxSwaps = 24
+	// maxClose bounds the search for close steps, from the step that arrived last.
+	maxClose = 16
+)
+
+// isCloseTo reports whether two steps are of different processes, and their times prove no order.
+func (st *step) isCloseTo(o *step) bool {
+	if st.happened() == 0 || o.happened() == 0 || !timeline.Close(st.happened(), o.happened()) {
+		return false
+	}
+	oneClock := st.database != 0 && st.database == o.database
+	return !oneClock && !st.stamp.SameProcess(o.stamp)
+}
+
+// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
+func (in *instance) closeTo(next *step, seq uint64) iter.Seq2[*step, uint64] {
+	return func(yield func(*step, uint64) bool) {
+		for n := seq; n > 1 && in.history.has(n) && seq-n < maxClose; n-- {
+			if st := in.history.at(n); st.isCloseTo(next) && !yield(st, n) {
+				return
+			}
+		}
+	}
+}
+
+// firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
+// faulty, the steps before it count too, since their order may be to blame.
+func (in *instance) firstThatMaySwap(faulty bool) uint64 {
+	h, first := &in.history, in.seq
+	for seq := in.seq; h.has(seq) && h.at(seq).passable() && in.seq-seq < maxClose; seq-- {
+		for _, n := range in.closeTo(h.at(seq), seq-1) {
+			if n < first && len(in.bases(n)) > 0 {
+				first = n
+			}
+		}
+		if !faulty {
+			break
+		}
+	}
+	return first
+}
+
+// swapSearch looks for an order in which only close steps have changed places.
+type swapSearch struct {
+	*orderSearch
+	// original is the arrangement without swaps, and tried has those that were judged.
+	original []int
+	tried    [][]int
+}
+
+// trySwaps swaps close steps as long as that leaves only some of the faults, and no others.
+func (o *orderSearch) trySwaps() {
+	if len(o.faults) == 0 {
+		return
+	}
+	best := timeline.Arrange(o.steps)
+	w := swapSearch{orderSearch: o, original: best, tried: [][]int{best}}
+	before := w.asBefore()
+	if _, better := w.weigh(before); better {
+		best = before
+	}
+	for place := w.firstFault(best, o.faults, 0); place < len(best); place = w.firstFault(best, o.faults, place+1) {
+		if cured := w.cure(best, place); cured != nil {
+			best, place = cured, -1
+		}
+	}
+}
+
+// maySwap is timeline.Swappable.
+func (w *swapSearch) maySwap(i, k int) bool {
+	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
+	return h.at(a.Seq).isCloseTo(h.at(b.Seq)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+}
+
+// asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
+func (w *swapSearch) asBefore() []int {
+	h := &w.rec.live.history
+	isNew := func(i int) bool { return !h.has(w.steps[i].Seq) }
+	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
+	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.place(w.steps[a].Seq), h.place(w.steps[b].Seq)) })
+	for place, i := range w.original {
+		if isNew(i) {
+			old = slices.Insert(old, place, i)
+		}
+	}
+	return old
+}
+
+// cure looks for a better arrangement than the best one, beginning with the fault at a place of list. It returns nil if it finds none.
+// A swap that only moves the fault is followed up, since several steps may be out of order.
+func (w *swapSearch) cure(list []int, place int) []int {
+	type attempt struct {
+		list  []int
+		place int
+	}
+	earlier := w.faultsBefore(list, place)
+	for queue := []attempt{{list, place}}; len(queue) > 0; queue = queue[1:] {
+		for next := range timeline.Swappable(w.maySwap).Around(queue[0].list, queue[0].place) {
+			if len(w.tried) > maxSwaps {
+				return nil
+			}
+			faults, better := w.weigh(next)
+			if better {
+				return next
+			}
+			faults = slices.DeleteFunc(faults, func(f fault) bool { return slices.Contains(earlier, f) })
+			if at := w.firstFault(next, faults, 0); at < len(next) {
+				queue = append(queue, attempt{next, at})
+			}
+		}
+		slices.SortStableFunc(queue[1:], func(a, b attempt) int { return b.place - a.place })
+	}
+	return nil
+}
+
+// faultsBefore returns the faults of the best order that are not at a place or later.
+func (w *swapSearch) faultsBefore(list []int, place int) []fault {
+	return slices.DeleteFunc(slices.Clone(w.faults), func(f fault) bool { return w.firstFault(list, []fault{f}, place) < len(list) })
+}
+
+// firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
+func (w *swapSearch) firstFault(list []int, faults []fault, from int) int {
+	for place := from; place < len(list); place++ {
+		if slices.ContainsFunc(faults, func(f fault) bool { return f.seq == w.steps[list[place]].Seq }) {
+			return place
+		}
+	}
+	return len(list)
+}
+
+// weigh replays a new arrangement that the evidence allows, and makes it the best one if it is better.
+func (w *swapSearch) weigh(list []int) (faults []fault, better bool) {
+	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
+		return nil, false
+	}
+	w.tried = append(w.tried, list)
+	overtaken, allowed := timeline.Swappable(w.maySwap).Overtaken(list, w.original)
+	if !allowed {
+		return nil, false
+	}
+	steps := slices.Clone(w.steps)
+	for _, i := range overtaken {
+		steps[i].Choice |= timeline.Overtaken
+	}
+	r := w.replay(steps, list)
+	if r.refused != nil {
+		return nil, false
+	}
+	faults = w.faultsOf(r)
+	better = len(faults) < len(w.faults) && subset(faults, w.faults)
+	if better {
+		w.best, w.faults = r, faults
+	}
+	return faults, better
+}

@@ -1,0 +1,142 @@
+// Package lack keeps the marks of an instance that lacks steps, and works out what those steps could explain. State machines store
+// its results, so a change of any result raises the feature level.
+package lack
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// Why a step is missing. The values are stored, and users see them.
+const (
+	Refused = "refused"
+	Dropped = "dropped"
+	TooLate = "too_late"
+	Lost    = "lost"
+	Restore = "restore"
+)
+
+const (
+	// MaxSteps bounds the marks of an instance. The last mark then stands for all further steps, and no step ends it.
+	MaxSteps = 32
+	// maxActions bounds the actions of a mark. Beyond it, the mark stands for any action.
+	maxActions = 16
+)
+
+// Why says for a reason what became of the step, as the end of the sentence "a step ...".
+func Why(reason string) string {
+	switch reason {
+	case Refused:
+		return "was refused"
+	case Dropped:
+		return "was dropped by its client"
+	case TooLate:
+		return "came too late to take its place"
+	case Restore:
+		return "may have been lost in a restore"
+	}
+	return "was lost"
+}
+
+// Steps has the marks of an instance, the oldest first. A value is replaced, never changed.
+type Steps []*statev1.MissingStep
+
+// With returns the marks with one more.
+func (all Steps) With(m *statev1.MissingStep) Steps {
+	if len(m.Actions) > maxActions {
+		m.Actions = nil
+	}
+	if len(all) < MaxSteps {
+		return append(slices.Clip(all), m)
+	}
+	all = all.Anonymous(MaxSteps - 1)
+	last := all[MaxSteps-1]
+	named := len(last.Actions) > 0 && len(m.Actions) > 0
+	last.Actions = union(last.Actions, m.Actions)
+	if !named || len(last.Actions) > maxActions {
+		last.Actions = nil
+	}
+	last.From, last.Until = min(last.From, m.From), max(last.Until, m.Until)
+	if last.EventTime == 0 {
+		last.EventTime = m.EventTime
+	}
+	return all
+}
+
+// Without returns the marks but one.
+func (all Steps) Without(i int) Steps { return slices.Concat(all[:i], all[i+1:]) }
+
+// Anonymous returns the marks with a copy in place of one, which Find no longer finds.
+func (all Steps) Anonymous(i int) Steps {
+	all = slices.Clone(all)
+	all[i] = proto.CloneOf(all[i])
+	all[i].Request, all[i].Event = 0, 0
+	return all
+}
+
+// Find returns the index of the mark with one of two hashes, or -1.
+func (all Steps) Find(request, event uint64) int {
+	i := slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return request != 0 && m.Request == request })
+	if i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return event != 0 && m.Event == event })
+}
+
+// Has reports whether a step is missing for a reason.
+func (all Steps) Has(reason string) bool {
+	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return m.Reason == reason })
+}
+
+// Name reports whether a mark names an action.
+func (all Steps) Name(action string) bool {
+	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return slices.Contains(m.Actions, action) })
+}
+
+// Unnamed reports whether a mark stands for any action.
+func (all Steps) Unnamed() bool {
+	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return len(m.Actions) == 0 })
+}
+
+// Reason returns the reason of the newest mark. There must be one.
+func (all Steps) Reason() string { return all[len(all)-1].Reason }
+
+// Before returns the steps that may have happened before a stored step. The tolerance of the clocks counts only for a step that
+// arrived after the mark, since the order of arrival speaks for the missing step then.
+func (all Steps) Before(seq uint64, at, tolerance int64) Steps {
+	return all.where(func(m *statev1.MissingStep) bool {
+		if seq > m.Seq {
+			return m.EventTime == 0 || m.From <= at+tolerance
+		}
+		return m.EventTime != 0 && m.From <= at
+	})
+}
+
+// After returns the steps that may have happened at a time or later.
+func (all Steps) After(at int64) Steps {
+	return all.where(func(m *statev1.MissingStep) bool { return m.Until >= at })
+}
+
+// By returns the steps that may have happened at a time or earlier.
+func (all Steps) By(at int64) Steps {
+	return all.where(func(m *statev1.MissingStep) bool { return m.From <= at })
+}
+
+func (all Steps) where(holds func(*statev1.MissingStep) bool) (some Steps) {
+	for _, m := range all {
+		if holds(m) {
+			some = append(some, m)
+		}
+	}
+	return some
+}
+
+// union returns the distinct names of some lists, sorted.
+func union(lists ...[]string) []string {
+	all := slices.Concat(lists...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}

@@ -1,0 +1,131 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	marks "github.com/spexio/spex/internal/verdict/lack"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// If an instance lacks a step, the totals of its action are unknown, as after a gap. But the steps that have arrived still count:
+// a count can only be higher than it seems. So two payments break "count.pay == 0", whatever is missing.
+
+// MissingStep is the reason of a finding that a missing step could explain.
+const MissingStep = typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
+
+// withMissing returns a total as it is known if a step of its action is missing for a reason. The reason may be empty.
+func withMissing(total *typesv1.Instruction, v value, reason string) value {
+	if reason == "" {
+		return v
+	}
+	why := &cause{reason: MissingStep, field: total.Action, text: reason, atLeast: total.Op == "count" && v.unknown == nil}
+	return value{n: v.n, unknown: why}
+}
+
+// hasFloor reports whether a value is no less than its field n.
+func (v value) hasFloor() bool { return v.unknown == nil || v.unknown.atLeast }
+
+// unbounded returns an unknown value without its lower bound.
+func (v value) unbounded() value {
+	if !v.unknown.atLeast {
+		return v
+	}
+	why := *v.unknown
+	why.atLeast = false
+	return value{unknown: &why}
+}
+
+// combineUnknown is combine for operands of which at least one is unknown.
+func combineUnknown(op string, a, b value) value {
+	unknown := value{unknown: cmp.Or(a.unknown, b.unknown)}
+	if !a.hasFloor() || !b.hasFloor() {
+		return unknown.unbounded()
+	}
+	lowest := combine(op, value{n: a.n}, value{n: b.n})
+	switch {
+	case lowest.unknown != nil:
+		return lowest
+	case op == "+", op == "-" && b.unknown == nil:
+		unknown.n = lowest.n
+		return unknown
+	case op == "-", a.unknown != nil && b.unknown != nil:
+		return unknown.unbounded()
+	}
+	// A comparison is decided if the bound has reached the other operand, and one step more would change nothing.
+	open, fixed := &a, &b
+	if b.unknown != nil {
+		open, fixed = &b, &a
+	}
+	reached := open.n.compare(fixed.n) >= 0
+	*open = value{n: open.n.plus(number{lo: unit})}
+	if reached && combine(op, a, b) == lowest {
+		return lowest
+	}
+	return unknown.unbounded()
+}
+
+// Explained reports whether missing steps could explain the finding about a broken rule. lacks is Step.Lacks. A finding that has
+// lost its values counts as explained by the totals of other actions than those of the rule.
+func (s *Set) Explained(f *typesv1.Finding, lacks func(action string) string) bool {
+	i := s.Index(f.Rule)
+	if i < 0 || f.ExistingRows {
+		return false
+	}
+	r := s.rules[i]
+	if len(f.Values) == 0 {
+		return r.counts(func(action string) bool { return lacks(action) != "" && !slices.Contains(r.Actions, action) })
+	}
+	lacking := func(in instruction) bool { return in.Action != "" && lacks(in.Action) != "" }
+	if slices.ContainsFunc(r.when, lacking) {
+		return true
+	}
+	stillFalse, _, _ := falseFor(slices.Clone(r.code), f.Values, lacks)
+	return !stillFalse && slices.ContainsFunc(r.code, lacking)
+}
+
+// Counts reports whether a rule has a total of an action.
+func (s *Set) Counts(action string) bool { return s.counting(action) != 0 }
+
+// Expects returns the actions that meet the deadline of a rule.
+func (s *Set) Expects(rule string) []string {
+	if i := s.Index(rule); i >= 0 {
+		return s.rules[i].Expect
+	}
+	return nil
+}
+
+// OpensFor reports whether a step with one action may open a deadline that a step with another one meets.
+func (s *Set) OpensFor(opening, meeting string) bool {
+	return slices.ContainsFunc(s.byAction[opening], func(u use) bool { return u.triggers && slices.Contains(u.Expect, meeting) })
+}
+
+// Drop removes the deadline of a finding from a state, which may be nil.
+func (s *Set) Drop(state *statev1.RuleState, f *typesv1.Finding) {
+	if state == nil {
+		return
+	}
+	state.Deadlines = slices.DeleteFunc(state.Deadlines, func(d *statev1.RuleDeadline) bool {
+		late := s.lateFinding(d)
+		return late.Seq == f.Seq && late.Rule == f.Rule && slices.Equal(late.Key, f.Key)
+	})
+}
+
+// explainMissing explains a finding with the reason MissingStep. rule is the quoted name of its rule, with the key.
+func explainMissing(f *typesv1.Finding, id, rule string) string {
+	why := marks.Why(f.Text)
+	switch {
+	case f.Withdrawn && (f.Seq == 0 || f.Action == ""):
+		return fmt.Sprintf("A finding about an earlier step of %q is withdrawn, and is unchecked: a step that could explain it %s.", id, why)
+	case f.Withdrawn:
+		return fmt.Sprintf("%s is withdrawn, and is unchecked: a step that could explain it %s.", revisedSubject(f, id, rule), why)
+	case f.Rule != "":
+		return fmt.Sprintf("Rule %s was not checked for %q: a step that it depends on %s.", rule, id, why)
+	case len(f.Key) > 0:
+		return fmt.Sprintf("The timeout of %q in state %q was not checked: a step that could have been in time %s.", id, strings.Join(f.Key, ""), why)
+	}
+	return fmt.Sprintf("Step %d %q of %q was not checked: an earlier step that would allow it %s.", f.Seq, f.Action, id, why)
+}

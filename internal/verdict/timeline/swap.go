@@ -1,0 +1,84 @@
+package timeline
+
+import (
+	"iter"
+	"slices"
+	"time"
+)
+
+// closeness is how far apart two processes may stamp their steps in the wrong order, even by one clock: a process takes the time
+// after its commit, when the next process is at work already.
+const closeness = int64(100 * time.Millisecond)
+
+// Close reports whether two times are too close to prove an order. A time in whole seconds stands for all of that second.
+func Close(a, b int64) bool {
+	const second = int64(time.Second)
+	a, b = min(a, b), max(a, b)
+	return b-closeness <= a || a%second == 0 && b-second < a
+}
+
+// Swappable reports whether nothing proves the order of two steps, which it gets as indexes.
+type Swappable func(a, b int) bool
+
+// Overtaken returns the steps that an arrangement has behind steps that follow them in another one. ok is false if one of these
+// pairs is not swappable.
+func (may Swappable) Overtaken(list, original []int) (overtaken []int, ok bool) {
+	places := make([]int, len(list))
+	for place, i := range original {
+		places[i] = place
+	}
+	for place, i := range list {
+		passed := false
+		for _, k := range list[:place] {
+			if places[k] > places[i] && !may(i, k) {
+				return nil, false
+			}
+			passed = passed || places[k] > places[i]
+		}
+		if passed {
+			overtaken = append(overtaken, i)
+		}
+	}
+	return overtaken, true
+}
+
+// Around yields the arrangements that may cure a fault at a place, the likeliest first: a later step comes before it, it comes before
+// an earlier step, or two earlier steps change places.
+func (may Swappable) Around(list []int, place int) iter.Seq[[]int] {
+	return func(yield func([]int) bool) {
+		offer := func(from, to int) bool {
+			moved := may.pull(list, from, to)
+			return moved == nil || yield(moved)
+		}
+		for d := 1; d < len(list); d++ {
+			if !offer(place+d, place) || !offer(place, place-d) {
+				return
+			}
+		}
+		for at := place - 1; at > 0; at-- {
+			if !offer(at, at-1) {
+				return
+			}
+		}
+	}
+}
+
+// pull moves the step at the place from before the one at the place to, together with the steps between them that must precede
+// it. It returns nil if that is impossible.
+func (may Swappable) pull(list []int, from, to int) []int {
+	if to < 0 || from >= len(list) || !may(list[from], list[to]) {
+		return nil
+	}
+	pulled, passed := []int{list[from]}, []int(nil)
+	for _, i := range slices.Backward(list[to:from]) {
+		if slices.ContainsFunc(pulled, func(k int) bool { return !may(i, k) }) {
+			pulled = slices.Insert(pulled, 0, i)
+		} else {
+			passed = slices.Insert(passed, 0, i)
+		}
+	}
+	if pulled[0] == list[to] {
+		return nil
+	}
+	return slices.Concat(list[:to], pulled, passed, list[from+1:])
+}
