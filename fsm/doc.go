@@ -97,14 +97,26 @@
 //     steps can be derived again.
 //   - A step in order looks at the latest step alone. A late one goes into a draft of the instance, which the one judge replays from a
 //     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn.
-//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only three
-//     kinds are tried: within a transaction, with the clocks that are in doubt corrected, and the order of arrival within the tolerance.
-//     Searching until the steps fit would hide faults.
+//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only four
+//     kinds are tried: within a transaction, with the clocks that are in doubt corrected, the order of arrival within the tolerance,
+//     and close steps of different processes swapped. Searching until the steps fit would hide faults.
 //   - A replay lets no deadline pass that the timers have not reported. They alone know the watermarks.
 //   - A replay crosses a migration only if the new version finds in the earlier steps what the old one did. It never crosses what is
 //     no step, such as a past.
 //   - A shard takes a withdrawn step out of its own counts. If another shard has counted the step, it keeps a debt.
 //   - Learning cannot be undone, so a learned model keeps the order of arrival.
+//
+// # Missing steps
+//
+// An instance has a mark for each step that is known to be missing, with the step's action and time. A restore adds one mark for any
+// steps since the backup. The judge follows the instance through all states to which these steps may have led (package lack).
+//
+//   - A step that only such a state allows has the verdict OK and an unchecked finding. As after a gap, no model learns it, and its run
+//     may be anywhere. The totals of a missing action are unknown, and a deadline that it may have met is dropped when it falls due.
+//   - A mark is no step of the history. It takes no sequence number, and it can end.
+//   - A new mark, and the end of one, has the steps after it replayed. Where no replay reaches, as with a learned model, the findings
+//     are withdrawn in place. That cannot be undone, so the mark then stays although its step comes.
+//   - A refused step of an unknown instance leaves no record, or wrong identifiers would fill the memory.
 //
 // # Look-ups
 //

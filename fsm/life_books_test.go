@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -136,7 +137,7 @@ func (l *life) holdings(namespaces ...string) map[string]string {
 			all[namespace+" "+d.GetId()] = fmt.Sprintln(d.GetSpec(), d.GetKind(), d.GetCount())
 		}
 		for _, b := range list.GetBlindSpots() {
-			if namespace == audited.namespace && b.GetCount() > 0 {
+			if namespace == audited.namespace && b.GetCount() > 0 && b.GetKind() != triage.Restored { // a restore adds that line
 				all[b.GetKind()+" "+b.GetId()] = fmt.Sprint(b.GetCount())
 			}
 		}

@@ -30,6 +30,12 @@ var serverEpoch = time.Date(2026, 2, 3, 4, 0, 0, 0, time.UTC)
 // startServer runs a cluster of one node and one shard until the test ends.
 func startServer(t *testing.T) *server.Server {
 	t.Helper()
+	return startServerOn(t, newServerClock(serverEpoch))
+}
+
+// startServerOn is startServer with a clock that the test can move.
+func startServerOn(t *testing.T, clock *serverClock) *server.Server {
+	t.Helper()
 	timing := shard.LAN()
 	timing.Refused = 5 * time.Millisecond // a lone node need not wait for another leader
 	s, err := server.Start(server.Config{
@@ -38,7 +44,7 @@ func startServer(t *testing.T) *server.Server {
 		Expect: 1, Shards: 1, Replicas: 1, Timing: timing,
 		// On a busy machine, too, the answer to a step has its verdict.
 		JudgeBudget: time.Minute,
-		Hooks:       newServerClock(serverEpoch).drive(server.Hooks{}),
+		Hooks:       clock.drive(server.Hooks{}),
 	})
 	if err != nil {
 		t.Fatal(err)
