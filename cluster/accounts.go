@@ -28,7 +28,7 @@ func (n *Node) CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) e
 // MarkMissing marks the instances of steps that no shard will see.
 func (n *Node) MarkMissing(ctx context.Context, marks []*statev1.RefuseStep) {
 	if n.catalog.machine.Cluster().FeatureLevel >= feature.MissingSteps {
-		n.missing.Store(ctx, marks)
+		n.missingSteps.Store(ctx, marks)
 	}
 }
 
