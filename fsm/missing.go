@@ -200,7 +200,7 @@ func (m marker) markRestored(rec *record) {
 	if last.idled() {
 		from = max(from, p.idleDueAfter(last)+1)
 	}
-	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq})
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
 }
 
 // hashesOf returns the hashes by which a mark recognises its step.
@@ -231,6 +231,7 @@ func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
 	m := newMissingStep(c, reason, arrived)
 	m.Seq = in.seq
+	m.MayLower = p.ruleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || p.hasNegativeAmounts(in)
 	if c.GetAction() == "" && c.GetToState() != "" {
 		m.Actions = p.actionsInto(c.GetToState())
 	}
@@ -250,6 +251,17 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 		}
 	}
 	return m
+}
+
+// hasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
+func (p *specState) hasNegativeAmounts(in *instance) bool {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); p.ruleSet.Lowers(st.t.Action, st.data) {
+			return true
+		}
+	}
+	ofMark := slices.ContainsFunc(in.missing, (*statev1.MissingStep).GetMayLower)
+	return ofMark || slices.ContainsFunc(p.ruleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
 }
 
 // actionsInto returns the action of each transition that leads to a state.

@@ -82,16 +82,19 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 	return x.in.seq + 1
 }
 
-// lacks returns rules.Step.Lacks for a step of the history.
-func (x excuser) lacks(seq uint64) func(action string) string {
+// lacks returns what the rules lack at a step of the history. A mark that names the action comes first.
+func (x excuser) lacks(seq uint64) rules.Lacks {
 	missing, possible := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
-	return func(action string) string {
-		for _, m := range missing {
-			if slices.Contains(m.Actions, action) || len(m.Actions) == 0 && slices.Contains(possible, action) {
-				return m.Reason
+	return func(action string) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing) {
+			if slices.Contains(m.Actions, action) {
+				return m
+			}
+			if len(m.Actions) == 0 && slices.Contains(possible, action) {
+				unnamed = m
 			}
 		}
-		return ""
+		return unnamed
 	}
 }
 
@@ -192,6 +195,9 @@ func (x excuser) mayHaveMet(f *typesv1.Finding) bool {
 	due := f.Deadline.AsTime().UnixNano()
 	if f.Kind == rules.Timeout {
 		return x.mayHaveLeft(f.Seq, f.Key[0], due)
+	}
+	if x.in.history.has(f.Seq) && x.p.ruleSet.Explained(f, x.lacks(f.Seq)) { // it may not have been opened
+		return true
 	}
 	missing := x.in.missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))
 	stillOpen := missing.After(x.since(x.in.latest())).Unnamed()

@@ -27,6 +27,8 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"not a count that is too high", "rental", "begin; insure t=10s missing=refused; insure t=20s; insure t=30s", "once (lacks)", ""},
 		{"nor if it is learned", "sealed", "begin; insure t=20s; insure t=30s; insure t=10s missing=refused", "once (lacks)", ""},
 		{"a sum", "rental", "begin; credit n=5 t=20s; charge t=10s missing=refused", marked, "covered"},
+		{"not a sum that is too high", "rental", "begin; charge n=4 t=5s; credit t=10s missing=refused; credit n=5 t=20s", "covered (lacks)", ""},
+		{"unless it may be lower", "rental", "begin; credit n=-1 t=5s; credit t=10s missing=refused; credit n=5 t=20s", marked, ""},
 		{"a deadline", "rental", "begin; pay t=5s; lend t=10s; return t=20s missing=refused; wait", excused, "back"},
 		{"a reported deadline", "rental", "begin; pay t=5s; lend t=10s; wait; return t=20s missing=dropped; wait", excused, ""},
 		{"not if it was late itself", "rental", "begin; pay t=5s; lend t=10s; wait; return t=2h missing=dropped", "back (lacks)", ""},

@@ -60,6 +60,7 @@ func (all Steps) With(m *statev1.MissingStep) Steps {
 		last.Actions = nil
 	}
 	last.From, last.Until = min(last.From, m.From), max(last.Until, m.Until)
+	last.MayLower = last.MayLower || m.MayLower
 	if last.EventTime == 0 {
 		last.EventTime = m.EventTime
 	}

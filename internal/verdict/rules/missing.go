@@ -12,18 +12,63 @@ import (
 )
 
 // If an instance lacks a step, the totals of its action are unknown, as after a gap. But the steps that have arrived still count:
-// a count can only be higher than it seems. So two payments break "count.pay == 0", whatever is missing.
+// a count can only be higher than it seems. So two payments break "count.pay == 0", whatever is missing. The same holds for the sum that a
+// rule limits, unless its amounts have both signs: a missing refund does not excuse an excessive one.
 
 // MissingStep is the reason of a finding that a missing step could explain.
 const MissingStep = typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 
-// withMissing returns a total as it is known if a step of its action is missing for a reason. The reason may be empty.
-func withMissing(total *typesv1.Instruction, v value, reason string) value {
-	if reason == "" {
+// Lacks returns the mark of an earlier step that may have had an action, or nil.
+type Lacks func(action string) *statev1.MissingStep
+
+// of returns the mark that concerns an operand, or nil.
+func (lacks Lacks) of(operand *typesv1.Instruction) *statev1.MissingStep {
+	if operand.Action == "" {
+		return nil
+	}
+	return lacks(operand.Action)
+}
+
+// in returns a mark that concerns an expression, or nil.
+func (lacks Lacks) in(code []instruction) (m *statev1.MissingStep) {
+	for _, in := range code {
+		m = cmp.Or(m, lacks.of(in.Instruction))
+	}
+	return m
+}
+
+// withMissing returns what is known of a total if a step of its action is missing. m may be nil.
+func (r *rule) withMissing(total *typesv1.Instruction, v value, m *statev1.MissingStep) value {
+	if m == nil {
 		return v
 	}
-	why := &cause{reason: MissingStep, field: total.Action, text: reason, atLeast: total.Op == "count" && v.unknown == nil}
-	return value{n: v.n, unknown: why}
+	limited := total.Op == "sum" && r.limit != nil && slices.Contains(r.Actions, total.Action)
+	grows := total.Op == "count" || limited && !m.MayLower
+	return value{n: v.n, unknown: &cause{reason: MissingStep, field: total.Action, text: m.Reason, atLeast: grows && v.unknown == nil}}
+}
+
+// despiteMissing returns the result v of a rule if it holds whatever the missing steps were, and otherwise an unknown value. A pass is
+// in doubt only for a step that is known to have happened.
+func (c *check) despiteMissing(r *rule, totals []value, v value) value {
+	if m := c.Lacks.in(r.when); m != nil && v == truth(false) {
+		return value{unknown: &cause{reason: MissingStep, field: c.Action, text: m.Reason}}
+	}
+	known := slices.Clone(totals)
+	for i, t := range r.totals {
+		if m := c.Lacks(t.Action); v == truth(false) || len(m.GetActions()) > 0 {
+			known[i] = r.withMissing(t, totals[i], m)
+		}
+	}
+	return r.run(c.Step, known)
+}
+
+// Lowers reports whether a step has a negative amount that a rule sums up.
+func (s *Set) Lowers(action string, data Data) bool {
+	st := Step{Data: data}
+	negative := func(t *typesv1.Instruction) bool {
+		return t.Op == "sum" && t.Action == action && st.data(t.Field, t.Type).n.compare(number{}) < 0
+	}
+	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return slices.ContainsFunc(u.totals, negative) })
 }
 
 // hasFloor reports whether a value is no less than its field n.
@@ -68,23 +113,28 @@ func combineUnknown(op string, a, b value) value {
 	return unknown.unbounded()
 }
 
-// Explained reports whether missing steps could explain the finding about a broken rule. lacks is Step.Lacks. A finding that has
-// lost its values counts as explained by the totals of other actions than those of the rule.
-func (s *Set) Explained(f *typesv1.Finding, lacks func(action string) string) bool {
+// Explained reports whether the totals of missing steps could explain the finding of a rule. A broken rule that has lost its values
+// counts as explained by other actions than its own.
+func (s *Set) Explained(f *typesv1.Finding, lacks Lacks) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
 		return false
 	}
 	r := s.rules[i]
-	if len(f.Values) == 0 {
-		return r.counts(func(action string) bool { return lacks(action) != "" && !slices.Contains(r.Actions, action) })
-	}
-	lacking := func(in instruction) bool { return in.Action != "" && lacks(in.Action) != "" }
-	if slices.ContainsFunc(r.when, lacking) {
+	switch {
+	case lacks.in(r.when) != nil:
 		return true
+	case lacks.in(r.code) == nil:
+		return false
+	case f.Kind == Overdue:
+		return true
+	case len(f.Values) == 0:
+		return r.counts(func(action string) bool { return lacks(action) != nil && !slices.Contains(r.Actions, action) })
 	}
-	stillFalse, _, _ := falseFor(slices.Clone(r.code), f.Values, lacks)
-	return !stillFalse && slices.ContainsFunc(r.code, lacking)
+	stillFalse, _, _ := falseFor(slices.Clone(r.code), f.Values, func(operand *typesv1.Instruction, v value) value {
+		return r.withMissing(operand, v, lacks.of(operand))
+	})
+	return !stillFalse
 }
 
 // Counts reports whether a rule has a total of an action.

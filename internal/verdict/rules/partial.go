@@ -84,15 +84,13 @@ func lacking(state *statev1.RuleState) (rules uint64) {
 
 // readable returns the stored totals of a rule as its expression may see them.
 func (c *check) readable(r *rule, totals []value) []value {
-	if lacking(c.state)&r.bit() == 0 && c.Lacks == nil {
+	if lacking(c.state)&r.bit() == 0 {
 		return totals
 	}
 	list := slices.Clone(totals)
 	for i, t := range r.totals {
 		if totalsOf(c.state, t.Action).GetUnknown()&r.bit() != 0 {
 			list[i] = value{unknown: &cause{reason: noTotals}}
-		} else if c.Lacks != nil {
-			list[i] = withMissing(t, list[i], c.Lacks(t.Action))
 		}
 	}
 	return list

@@ -194,7 +194,7 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 		if in.operands > 0 || in.Op == "const" {
 			continue
 		}
-		if v := in.operand(st, totals); v.unknown != nil && !v.unknown.atLeast {
+		if v := in.operand(st, totals); v.unknown != nil {
 			list = append(list, unknownOperand)
 		} else {
 			list = append(list, shortened(v.format(in.Type)))
@@ -206,11 +206,11 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 // FalseFor reports whether a condition is false if its operands have the first values of a finding, and returns the other values.
 // fits is false if there are too few values, or one is of another type.
 func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, rest []string, fits bool) {
-	return falseFor(load(condition).code, values, func(string) string { return "" })
+	return falseFor(load(condition).code, values, func(_ *typesv1.Instruction, v value) value { return v })
 }
 
-// falseFor is FalseFor for code that it may change. lacks is Step.Lacks.
-func falseFor(code []instruction, values []string, lacks func(action string) string) (isFalse bool, rest []string, fits bool) {
+// falseFor is FalseFor for code that it may change. known returns what is known of an operand with a value.
+func falseFor(code []instruction, values []string, known func(*typesv1.Instruction, value) value) (isFalse bool, rest []string, fits bool) {
 	for i, in := range code {
 		if in.operands > 0 || in.Op == "const" {
 			continue
@@ -227,10 +227,7 @@ func falseFor(code []instruction, values []string, lacks func(action string) str
 		case !valid:
 			return false, nil, false
 		}
-		if in.Action != "" {
-			v = withMissing(in.Instruction, v, lacks(in.Action))
-		}
-		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{v}}
+		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{known(in.Instruction, v)}}
 		values = values[1:]
 	}
 	return evaluate(code, nil, nil, nil) == truth(false), values, true

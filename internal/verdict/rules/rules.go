@@ -143,8 +143,8 @@ type Step struct {
 	PastFollows bool
 	// Alongside, if not nil, returns the earlier steps of the same transaction that may as well have come after this one.
 	Alongside func() []Step
-	// Lacks, if not nil, returns why an earlier step with an action may be missing, or "".
-	Lacks func(action string) (reason string)
+	// Lacks is nil unless the instance lacks a step.
+	Lacks Lacks
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
 }
@@ -333,6 +333,9 @@ func (c *check) trigger(r *rule, key string, totals []value) *cause {
 
 func (c *check) require(r *rule, key string, totals []value) *cause {
 	v := r.run(c.Step, totals)
+	if c.Lacks != nil && v.unknown == nil {
+		v = c.despiteMissing(r, totals, v)
+	}
 	c.weigh(r, totals)
 	switch v {
 	case truth(true):

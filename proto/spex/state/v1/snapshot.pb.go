@@ -4418,7 +4418,9 @@ type MissingStep struct {
 	// The sequence number of the instance when it got the mark.
 	Seq uint64 `protobuf:"varint,8,opt,name=seq,proto3" json:"seq,omitempty"`
 	// If the identifier has no instance yet: the specifications that the step may be meant for; none means all.
-	Specs         []string `protobuf:"bytes,9,rep,name=specs,proto3" json:"specs,omitempty"`
+	Specs []string `protobuf:"bytes,9,rep,name=specs,proto3" json:"specs,omitempty"`
+	// Such steps are known to have negative amounts at times, so this one may have lowered a sum.
+	MayLower      bool `protobuf:"varint,10,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4514,6 +4516,13 @@ func (x *MissingStep) GetSpecs() []string {
 		return x.Specs
 	}
 	return nil
+}
+
+func (x *MissingStep) GetMayLower() bool {
+	if x != nil {
+		return x.MayLower
+	}
+	return false
 }
 
 // Possibilities is what the missing steps of an instance may have done so far.
@@ -6523,7 +6532,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
 	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
-	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xe0\x01\n" +
+	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xfd\x01\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -6534,7 +6543,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\a \x01(\x03R\teventTime\x12\x10\n" +
 	"\x03seq\x18\b \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05specs\x18\t \x03(\tR\x05specs\"[\n" +
+	"\x05specs\x18\t \x03(\tR\x05specs\x12\x1b\n" +
+	"\tmay_lower\x18\n" +
+	" \x01(\bR\bmayLower\"[\n" +
 	"\rPossibilities\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
 	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +
