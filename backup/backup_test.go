@@ -84,7 +84,7 @@ func TestRestoreBringsEverythingBack(t *testing.T) {
 
 		next := newMachines(t, rapid.IntRange(1, 5).Draw(r, "new shards"), old.now.Add(-time.Hour))
 		next.failAfter = rapid.IntRange(0, 12).Draw(r, "breaks after")
-		_, err := Restore(t.Context(), next, dir, m.Name, RestoreOptions{Progress: silent})
+		_, err := Restore(t.Context(), next, dir, m.Name, RestoreOptions{NothingLost: true, Progress: silent})
 		if err != nil {
 			if !errors.Is(err, errBroken) {
 				r.Fatal(err)
@@ -92,7 +92,7 @@ func TestRestoreBringsEverythingBack(t *testing.T) {
 			next.failAfter = 0
 			if next.catalog.Restored().GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE {
 				next.checkReplicas()
-				_, err = Restore(t.Context(), next, dir, m.Name, RestoreOptions{Progress: silent})
+				_, err = Restore(t.Context(), next, dir, m.Name, RestoreOptions{NothingLost: true, Progress: silent})
 			}
 			if err != nil && !errors.Is(err, errBroken) {
 				r.Fatalf("the second attempt: %v", err)

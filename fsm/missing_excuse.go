@@ -47,6 +47,9 @@ func (st *step) hasExcuse(ofTimeout bool) bool {
 // isExcuse reports whether a finding stands for an unchecked transition or timeout.
 func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
 
+// standsForFinding reports whether excuser.excuse has made a finding. Only its instance is counted.
+func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
+
 // mayBeExcused reports whether a late step may still withdraw the findings of a step, although a learned model cannot move it.
 func (s *judge) mayBeExcused(p *specState, in *instance, st *step) bool {
 	live := st.eventTime != 0 && !in.rules.GetEventClock()

@@ -163,7 +163,7 @@ func (o *orderSearch) reproduces() bool {
 	was, again := o.rec.live, o.old.rec.live
 	standing := func(st *step) (list []fault) {
 		for _, f := range st.findings.List() {
-			if !f.Withdrawn {
+			if !f.Withdrawn && !standsForFinding(f) {
 				list = append(list, faultOf(f))
 			}
 		}

@@ -80,8 +80,7 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 func (r *firstReading) withdrawRules(seq uint64) {
 	for _, f := range r.was.history.at(seq).findings.List() {
 		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
-		uncounted := f.Reason == rules.MissingStep && f.Field == "" // see excuser.excuse
-		if f.Withdrawn || uncounted || isDeadline && !r.timed {
+		if f.Withdrawn || standsForFinding(f) || isDeadline && !r.timed {
 			continue
 		}
 		silent := false

@@ -48,9 +48,9 @@ func TestWhoMarksAnInstance(t *testing.T) {
 			{"namespaces/default/instances/ID/transitions", `{"action": "pay", "data": []}`},
 		}
 		for name, grant := range map[string]*typesv1.Grant{
-			"writer":    {Role: auth.Writer, Namespace: "default", Spec: "sale"},
+			"writer":    {Role: auth.Writer, Namespace: "default", Specs: []string{"sale"}},
 			"reader":    {Role: auth.Reader, Namespace: "default"},
-			"neighbour": {Role: auth.Writer, Namespace: "default", Spec: "busy"},
+			"neighbour": {Role: auth.Writer, Namespace: "default", Specs: []string{"busy"}},
 			"stranger":  {Role: auth.Writer, Namespace: "elsewhere"},
 		} {
 			made, err := admin.CreateToken(t.Context(), &spexv1.CreateTokenRequest{Name: name, Grants: []*typesv1.Grant{grant}})

@@ -120,7 +120,7 @@ func (c *cluster) restore() {
 	c.running, c.shards = []int{0, 1, 2}, 2
 	c.nodes = inproc.Start(c, inproc.Options{Nodes: 3, Shards: c.shards})
 	c.client = c.nodes.Client()
-	_, err = backup.Restore(c.Context(), c.client, dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
+	_, err = backup.Restore(c.Context(), c.client, dir, manifest.Name, backup.RestoreOptions{NothingLost: true, Progress: func(int) {}})
 	c.must(err)
 }
 

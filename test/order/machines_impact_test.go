@@ -15,11 +15,11 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// stampOf gives most steps one of a few releases. No verdict may depend on it.
+// stampOf gives most steps one of a few releases of one sender. No verdict may depend on it.
 func stampOf(step *statev1.Step) string {
 	n := crc32.ChecksumIEEE([]byte(step.GetRequestId()))
 	if n%4 == 0 {
-		return ""
+		return string(provenance.Of(&typesv1.Sender{Service: "shop"}, "", nil))
 	}
 	return string(provenance.Of(&typesv1.Sender{Service: "shop", Release: fmt.Sprint(n % 4)}, fmt.Sprintf("%032x", n), nil))
 }

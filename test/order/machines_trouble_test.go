@@ -70,7 +70,7 @@ func (m *machines) restore() {
 	m.form(m.dice.between(1, 3))
 	m.restoring = true
 	defer func() { m.restoring = false }()
-	_, err = backup.Restore(m.Context(), m.forBackups(), dir, manifest.Name, backup.RestoreOptions{Progress: func(int) {}})
+	_, err = backup.Restore(m.Context(), m.forBackups(), dir, manifest.Name, backup.RestoreOptions{NothingLost: true, Progress: func(int) {}})
 	m.must(err)
 }
 
