@@ -19,12 +19,34 @@ func CheckTry(r *spexv1.TrySpecificationRequest) (*typesv1.Specification, error)
 	if c.pageToken(r.PageToken); c.err != nil {
 		return nil, c.err
 	}
-	s, err := compile.Parse("document", []byte(r.Document))
+	return compileDocument(r.Spec, r.Document)
+}
+
+// CheckRollout checks a ChangeRollout request in the same way as CheckInit. If it begins a rollout, it returns its document compiled.
+func CheckRollout(r *spexv1.ChangeRolloutRequest) (*typesv1.Specification, error) {
+	if err := CheckNamed(&r.Namespace, "spec", r.Spec); err != nil {
+		return nil, err
+	}
+	switch r.Action {
+	case spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN:
+		return compileDocument(r.Spec, r.Document)
+	case spexv1.RolloutAction_ROLLOUT_ACTION_FINISH, spexv1.RolloutAction_ROLLOUT_ACTION_ABORT:
+		if r.Document != "" {
+			return nil, Malformed("document", "is set at the end of a rollout", "leave it out: the cluster has both versions")
+		}
+		return nil, nil
+	}
+	return nil, Malformed("action", fmt.Sprintf("has the value %d", r.Action), "use BEGIN (1), FINISH (2) or ABORT (3)")
+}
+
+// compileDocument compiles the document of a request about the specification with a name.
+func compileDocument(name, document string) (*typesv1.Specification, error) {
+	s, err := compile.Parse("document", []byte(document))
 	if err != nil {
 		return nil, Refusal(err)
 	}
-	if s.Name != r.Spec {
-		return nil, Malformed("spec", fmt.Sprintf("is %q, and the document is called %q", r.Spec, s.Name), "give the name of the document")
+	if s.Name != name {
+		return nil, Malformed("spec", fmt.Sprintf("is %q, and the document is called %q", name, s.Name), "give the name of the document")
 	}
 	compiled, err := compile.Specification(s.Proto())
 	return compiled, Refusal(err)

@@ -124,6 +124,7 @@ func Applied(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typ
 	resp := &spexv1.ApplySpecificationResponse{
 		Name: s.GetName(), Version: res.Version, Changed: res.Changed, CatalogIndex: res.Index, Restored: res.Restored,
 		FirstModel: max(s.GetFirstModel(), typesv1.FirstModel_FIRST_MODEL_LEARNED), PreviousVersion: before.Key.Version,
+		RolloutOpen: s.GetRollout() != nil,
 	}
 	if m, ok := catalog.Model(fsm.SpecKey{Namespace: namespace, Name: s.GetName(), Version: res.Version}); ok {
 		resp.ModelMode = m.Mode

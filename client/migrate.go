@@ -46,6 +46,18 @@ func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification,
 	}
 }
 
+// ChangeRollout begins, finishes or aborts a rollout in the namespace of the client. It moves no instance: unless the Where of the result
+// is empty, pass it to MigrateMatching. It needs the role owner and feature level 11, and may be repeated.
+func (c *Client) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest) (*spexv1.ChangeRolloutResponse, error) {
+	req = &spexv1.ChangeRolloutRequest{Namespace: c.opts.Namespace, Spec: req.GetSpec(), Action: req.GetAction(), Document: req.GetDocument()}
+	resp, err := unary(ctx, c, call{name: "ChangeRollout", write: true}, req,
+		func(ep *endpoint) rpc[spexv1.ChangeRolloutRequest, spexv1.ChangeRolloutResponse] {
+			return spexv1.NewMigrationServiceClient(ep.conn).ChangeRollout
+		})
+	c.sawCatalog(resp.GetApplied().GetCatalogIndex())
+	return resp, err
+}
+
 // Migrator moves instances to the newest version of their specification. A *Client is one, and so is the Manager of local.Open.
 type Migrator interface {
 	// MigrateInstances moves all instances that can move; see Client.MigrateInstances.

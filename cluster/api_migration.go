@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -58,6 +59,19 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	}
 	n.audit(ctx, "a caller migrated instances", "namespace", to.Namespace, "spec", to.Name, "version", to.Version, "moved", resp.Moved)
 	return resp, nil
+}
+
+// ChangeRollout begins, finishes or aborts a rollout. s is the compiled document of a request that begins one.
+func (n *Node) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error) {
+	return n.service().ChangeRollout(ctx, req, s, func() ([]*spexv1.StateCount, error) {
+		counts, err := n.CountInstances(ctx, &spexv1.CountInstancesRequest{
+			Namespace: req.GetNamespace(), Spec: req.GetSpec(), Limit: api.MaxStateCounts, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
+		})
+		if failed := counts.GetFailures(); len(failed) > 0 {
+			return nil, unavailable("shard %d did not say whether its instances need a rollout: see 'spex cluster status'", failed[0].GetShard())
+		}
+		return counts.GetStates(), err
+	})
 }
 
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.

@@ -54,6 +54,9 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 	if err := checkDefinition(def, i.GetName()); err != nil {
 		return Result{Err: err}
 	}
+	if err := c.checkRollout(i, content); err != nil {
+		return Result{Err: err}
+	}
 	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
 	next, all := c.applied, c.versions(i.GetNamespace(), i.GetName())
 	first := firstOf(all)
@@ -84,6 +87,23 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 	}
 	c.carryOver(m, content)
 	return Result{Value: &CatalogResult{Index: c.applied, Version: key.Version, Changed: true, Added: m.content.Len()}}
+}
+
+// checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
+func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *Error {
+	def := content.GetSpecification()
+	if def.GetRollout() != nil && c.level < feature.Rollout {
+		return feature.Refusal("a rollout needs", feature.Rollout, c.level, feature.UpgradeAll)
+	}
+	newest := c.latest(i.GetNamespace(), i.GetName())
+	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
+		return nil
+	}
+	concernsRollout := def.GetRollout() != nil || newest.definition.GetRollout() != nil
+	if concernsRollout && !equalBytes(newest.definition, def) {
+		return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "version %d of %q was applied meanwhile: try again", newest.key.Version, i.GetName())
+	}
+	return nil
 }
 
 // carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.

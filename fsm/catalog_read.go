@@ -189,7 +189,8 @@ func NoSpec(namespace, name string, version uint64) *Error {
 }
 
 // VersionForNew returns the version of a specification that a new instance gets: the requested version, or the
-// newest if version is 0. If no new instance may begin with that version, refused says why. Even then the caller
+// newest if version is 0 or one of the two belongs to a rollout.
+// If no new instance may begin with that version, refused says why. Even then the caller
 // must send the request, with refused, to the shard: if the shard has applied the request before, it returns the
 // first answer.
 func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
@@ -203,6 +204,9 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 	switch asked, ok := c.Spec(namespace, name, version); {
 	case !ok:
 		return version, NoSpec(namespace, name, version).Message
+	case newest.Definition.GetRollout() != nil, asked.Definition.GetRollout() != nil:
+		// A program asks for the version that it got when it started, before a rollout or during one that has ended.
+		return newest.Key.Version, ""
 	case asked.Model.Retiring:
 		return version, fmt.Sprintf("version %d of the specification %q is being retired: use a newer one", version, name)
 	}

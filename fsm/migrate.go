@@ -265,11 +265,32 @@ func (s *Shard) unseenBy(rec *record, to *specState) func(action string) bool {
 	if s.level < feature.Adoption {
 		return nil
 	}
+	if s.cameAnotherWay(rec, to) {
+		return func(string) bool { return true }
+	}
 	return func(action string) bool {
 		lacks := func(e era) bool { return !e.spec.table().HasAction(action) }
 		return (lacks(era{spec: s.spec(rec.spec)}) || slices.ContainsFunc(s.erasOf(rec), lacks)) &&
 			to.gapBetween(to.definition.GetInitialState(), rec.live.state).mayHave(action)
 	}
+}
+
+// cameAnotherWay reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
+// it comes from a third version, or has taken a transition that the rollout allowed and the next version lacks.
+func (s *Shard) cameAnotherWay(rec *record, to *specState) bool {
+	if r := to.definition.GetRollout(); r != nil {
+		return r.GetFromVersion() != rec.spec.Version
+	}
+	from, h := s.spec(rec.spec), &rec.live.history
+	if from.definition.GetRollout() == nil {
+		return false
+	}
+	for seq := h.first; h.has(seq); seq++ {
+		if t := *h.at(seq).t; from.specifies(t) && !to.specifies(t) {
+			return true
+		}
+	}
+	return false
 }
 
 // pruning returns the fields Expired and PruneBlocked of a Move.

@@ -53,6 +53,9 @@ http:
     - selector: spex.v1.MigrationService.MigrateInstances
       post: /v1/namespaces/{namespace}/specifications/{spec}/migrate
       body: "*"
+    - selector: spex.v1.MigrationService.ChangeRollout
+      post: /v1/namespaces/{namespace}/specifications/{spec}/rollout
+      body: "*"
 
     - selector: spex.v1.SpecificationService.GetSpecification
       get: /v1/namespaces/{namespace}/specifications/{name}

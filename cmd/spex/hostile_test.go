@@ -253,6 +253,8 @@ var hostileCommands = map[string][]string{
 	"spex spec schema":          {},
 	"spex spec list":            {},
 	"spex spec migrate":         {"a"},
+	"spex spec rollout abort":   {"a"},
+	"spex spec rollout finish":  {"a"},
 	"spex token create":         {"a", "--grant", "reader:*"},
 	"spex token list":           {},
 	"spex token revoke":         {"a"},

@@ -11,6 +11,8 @@ type jsonSection struct {
 var jsonCommands = []jsonSection{
 	{"spec apply", "[]spec.specAppliedJSON", "It has one element for each file, in their order."},
 	{"spec apply --dry-run", "[]spec.trialJSON", "It has one element for each file, in their order."},
+	{"spec apply --rollout", "[]spec.rolloutJSON", "It has one element for each file, in their order."},
+	{"spec rollout finish, spec rollout abort", "spec.rolloutJSON", ""},
 	{"spec migrate", "spec.migrationJSON", ""},
 	{"spec amend --accept", "spec.falseAlarmJSON", ""},
 	{"spec amend", "[]spec.amendedJSON", "It has one element for each file, in their order."},

@@ -70,6 +70,7 @@ const row = (d, periods) => ({
     stateOf(d),
     [h('a.main', { href: linkTo(d) }, titleOf(d)), h('small', null, name(d.explanation)), d.consequences ? h('small', null, consequences(d, 1)) : null,
       d.triage ? h('small.decided', null, decided(d)) : null,
+      d.advice ? h('small', null, name(d.advice)) : null,
       h('small', null, d.spec ? [h('a', { href: specLink(d.spec) }, name(d.spec)), ' · '] : null, kindOf(d),
         firstOf(d) ? ` · since ${moment(firstOf(d))}` : null, ` · ${d.id}`)],
     course(d, periods), number(d.count),
@@ -86,8 +87,11 @@ const groups = { cluster: 'Look at the cluster', source: 'Look at a source', rep
 export const allBlindSpots = found => [...found.blind_spots || [], ...found.marked_blind_spots || []];
 
 // headingOf says what there is to do about something that was not checked. A server of an earlier release gives no group.
-export const headingOf = b => b.state === 'known' || b.state === 'fixed' ? 'Nothing to do' : groups[b.group] || '';
-const headings = [...Object.values(groups), '', 'Nothing to do'];
+export function headingOf(b) {
+  if (b.kind === 'rollout') return 'Open rollouts';
+  return b.state === 'known' || b.state === 'fixed' ? 'Nothing to do' : groups[b.group] || '';
+}
+const headings = [...Object.values(groups), '', 'Open rollouts', 'Nothing to do'];
 
 const blindSpot = (b, withSpec) => h('li', null,
   b.id ? [stateOf(b), ' '] : null, withSpec && b.spec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ': '] : null, name(b.text),

@@ -157,6 +157,8 @@ const (
 const (
 	// OldClocks: if a shard skips the level Order, event times alone forbid no step of the versions that it already has.
 	OldClocks = 11
+	// Rollout: a version can allow the ways of two others. No such version exists below this level.
+	Rollout = 11
 	// HeldCounted: a held step that an erasure or a second reading removes has an outcome, and that reading removes only its own.
 	HeldCounted = 11
 	// ErasedOnce: a record that may be of an erased instance counts once, however often it is read.

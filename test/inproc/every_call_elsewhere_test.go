@@ -72,6 +72,8 @@ var callsElsewhere = []struct {
 	{"ListModelHistory", `{"spec": "walk"}`, `reason:tolerated`, ``},
 	{"ApplySpecification", `{"data": "$LONGER"}`, `version:2\b`, ``},
 	{"MigrateInstances", `{"spec": "walk"}`, `moved:1\b`, namesShard},
+	{"ChangeRollout", `{"spec": "walk", "action": 1, "document": "{name: walk, model: specification, transitions: [[left, run, right]]}"}`, `rollout_open:true`, ``},
+	{"ChangeRollout", `{"spec": "walk", "action": "ROLLOUT_ACTION_ABORT"}`, `restored:true`, ``},
 	{"ImportModel", `{"spec": "learns", "learning": true, "transitions": [{"from": "left", "action": "ping", "to": "right"}]}`, `added:1\b`, ``},
 	{"LearnModel", `{"spec": "learns"}`, `MODEL_MODE_LEARNING`, ``},
 	{"SealModel", `{"spec": "learns"}`, `MODEL_MODE_SEALED`, `failed:.*asharddidnothandover`},

@@ -133,6 +133,10 @@ func (b *fakeBackend) EraseInstances(ctx context.Context, r *spexv1.EraseInstanc
 	return fakeAnswer(b.enter(ctx, "EraseInstances", r), &spexv1.EraseInstancesResponse{})
 }
 
+func (b *fakeBackend) ChangeRollout(ctx context.Context, r *spexv1.ChangeRolloutRequest, _ *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error) {
+	return fakeAnswer(b.enter(ctx, "ChangeRollout", r), &spexv1.ChangeRolloutResponse{})
+}
+
 func (b *fakeBackend) TrySpecification(ctx context.Context, r *spexv1.TrySpecificationRequest, _ *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
 	return fakeAnswer(b.enter(ctx, "TrySpecification", r), &spexv1.TrySpecificationResponse{})
 }

@@ -147,6 +147,7 @@ export function view(data, params) {
         d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionNoun(a)))])) : null,
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
+        d.advice ? h('p', null, name(d.advice)) : null,
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
         inCommon(diagnosis), exampleOf(d, example, diagnosis, params)),
       h('aside', null, d.course.length ? chart(d, found.periods) : null,

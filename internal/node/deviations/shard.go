@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -262,9 +263,11 @@ func sumOf(course []int64) uint64 {
 	return uint64(max(sum, 0))
 }
 
-// countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach.
+// countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach, and
+// those that could be accused of what the newest version allows.
 func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (older []*spexv1.BlindSpot) {
 	misses := map[fsm.SpecKey]func(state string) bool{}
+	exposed := map[fsm.SpecKey]func(state string) bool{}
 	for _, s := range states {
 		if catalog.Deleted(s.Spec) || cmp.Or(r.req.GetSpecVersion(), s.Spec.Version) != s.Spec.Version {
 			continue
@@ -273,6 +276,10 @@ func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (o
 		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
 		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && misses[s.Spec] == nil {
 			misses[s.Spec] = triage.Misses(own.Definition, newest.Definition)
+			exposed[s.Spec] = rollout.Exposed(own.Definition, newest.Definition)
+		}
+		if exposed[s.Spec] != nil && exposed[s.Spec](s.State) {
+			older = append(older, &spexv1.BlindSpot{Kind: triage.Exposed, Spec: c.Spec, Count: uint64(s.Instances)})
 		}
 		if misses[s.Spec] != nil && misses[s.Spec](s.State) {
 			older = append(older, &spexv1.BlindSpot{Kind: triage.OlderVersion, Spec: c.Spec, Count: uint64(s.Instances)})

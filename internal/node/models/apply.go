@@ -20,15 +20,22 @@ func (n *Service) apply(ctx context.Context, namespace string, s *typesv1.Specif
 	if err := n.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	cluster := n.Catalog.Cluster()
-	if err := api.CheckFeatures(cluster, s); err != nil {
+	if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
 		return nil, err
 	}
 	before, _ := n.Catalog.Spec(namespace, s.GetName(), 0)
+	if before.Definition.GetRollout() != nil {
+		return n.applyDuringRollout(before, s)
+	}
+	return n.introduce(ctx, namespace, before, s)
+}
+
+// introduce makes s the newest version in place of before, which is empty if there is none.
+func (n *Service) introduce(ctx context.Context, namespace string, before fsm.SpecView, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	intro := &statev1.Introduction{Specification: s}
 	var res *fsm.CatalogResult
 	var err error
-	if api.Introduces(cluster) {
+	if api.Introduces(n.Catalog.Cluster()) {
 		if _, same := n.Catalog.SameVersion(namespace, s); !same && before.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 			// The new model also adopts what the shards have learned, so they first hand
 			// that over to the catalog. If a shard does not answer, the new model must

@@ -172,6 +172,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
 			case listed && counts.GetUnchecked() > 0:
+			case f.Specs[c.Spec].cameWithRollout(r):
 			case r.GetWhen() != "":
 				add(RuleNeverRan, c.Spec, 0, "Rule %q has decided nothing yet. It applies only when %s.", r.GetName(), strings.Join(strings.Fields(r.GetWhen()), " ")).Rule = r.GetName()
 			default:

@@ -131,6 +131,9 @@ func rejects(p *typesv1.ErrorPolicy, d *spexv1.DeviationInfo) bool {
 // allows reports whether a version certainly does not forbid a deviation. A rule that was only changed may still do so.
 func (v *Version) allows(d *spexv1.DeviationInfo) bool {
 	def := v.Definition
+	if def.GetRollout() != nil && d.Kind != Step { // a rule or timeout that it lacks may only be suspended
+		return false
+	}
 	switch d.Kind {
 	case Step:
 		if d.Conformance == conformance.New || d.RunViolation != nil && !lookup.Judges(def) {

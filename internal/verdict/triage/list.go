@@ -75,6 +75,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	f.addBlindSpots(resp, req, append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...), now)
 	resp.Accounts = sumAccounts(f.Accounts)
 	resp.Summary = f.summary(resp, req, list)
+	f.addRollouts(resp)
 
 	list = slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
 		return req.GetUnreviewed() && !unsettled(d) || len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), d.State)
@@ -89,6 +90,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
 	for _, d := range list {
 		describe(d)
+		f.adviseRollout(d)
 		ForUsers(d)
 		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
 		resp.List = append(resp.List, d)

@@ -22,6 +22,62 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// RolloutAction says which version a ChangeRolloutRequest makes the newest.
+type RolloutAction int32
+
+const (
+	RolloutAction_ROLLOUT_ACTION_UNSPECIFIED RolloutAction = 0
+	// One that allows the ways of the newest version and of the document.
+	RolloutAction_ROLLOUT_ACTION_BEGIN RolloutAction = 1
+	// The document with which the rollout began.
+	RolloutAction_ROLLOUT_ACTION_FINISH RolloutAction = 2
+	// The version from before the rollout.
+	RolloutAction_ROLLOUT_ACTION_ABORT RolloutAction = 3
+)
+
+// Enum value maps for RolloutAction.
+var (
+	RolloutAction_name = map[int32]string{
+		0: "ROLLOUT_ACTION_UNSPECIFIED",
+		1: "ROLLOUT_ACTION_BEGIN",
+		2: "ROLLOUT_ACTION_FINISH",
+		3: "ROLLOUT_ACTION_ABORT",
+	}
+	RolloutAction_value = map[string]int32{
+		"ROLLOUT_ACTION_UNSPECIFIED": 0,
+		"ROLLOUT_ACTION_BEGIN":       1,
+		"ROLLOUT_ACTION_FINISH":      2,
+		"ROLLOUT_ACTION_ABORT":       3,
+	}
+)
+
+func (x RolloutAction) Enum() *RolloutAction {
+	p := new(RolloutAction)
+	*p = x
+	return p
+}
+
+func (x RolloutAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RolloutAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_v1_migration_proto_enumTypes[0].Descriptor()
+}
+
+func (RolloutAction) Type() protoreflect.EnumType {
+	return &file_spex_v1_migration_proto_enumTypes[0]
+}
+
+func (x RolloutAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RolloutAction.Descriptor instead.
+func (RolloutAction) EnumDescriptor() ([]byte, []int) {
+	return file_spex_v1_migration_proto_rawDescGZIP(), []int{0}
+}
+
 type TrySpecificationRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -693,6 +749,138 @@ func (x *StayedInstances) GetExamples() []string {
 	return nil
 }
 
+type ChangeRolloutRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Action    RolloutAction          `protobuf:"varint,3,opt,name=action,proto3,enum=spex.v1.RolloutAction" json:"action,omitempty"`
+	// Only to begin: the new specification as YAML or JSON.
+	Document      string `protobuf:"bytes,4,opt,name=document,proto3" json:"document,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeRolloutRequest) Reset() {
+	*x = ChangeRolloutRequest{}
+	mi := &file_spex_v1_migration_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeRolloutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeRolloutRequest) ProtoMessage() {}
+
+func (x *ChangeRolloutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_migration_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeRolloutRequest.ProtoReflect.Descriptor instead.
+func (*ChangeRolloutRequest) Descriptor() ([]byte, []int) {
+	return file_spex_v1_migration_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ChangeRolloutRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ChangeRolloutRequest) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *ChangeRolloutRequest) GetAction() RolloutAction {
+	if x != nil {
+		return x.Action
+	}
+	return RolloutAction_ROLLOUT_ACTION_UNSPECIFIED
+}
+
+func (x *ChangeRolloutRequest) GetDocument() string {
+	if x != nil {
+		return x.Document
+	}
+	return ""
+}
+
+type ChangeRolloutResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version that is the newest now.
+	Applied *ApplySpecificationResponse `protobuf:"bytes,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	// Selects the instances that should move to that version. If it is empty, none should.
+	Where string `protobuf:"bytes,2,opt,name=where,proto3" json:"where,omitempty"`
+	// The rules and timeouts that are not checked while the rollout is open, for people.
+	Suspended     []string `protobuf:"bytes,3,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeRolloutResponse) Reset() {
+	*x = ChangeRolloutResponse{}
+	mi := &file_spex_v1_migration_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeRolloutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeRolloutResponse) ProtoMessage() {}
+
+func (x *ChangeRolloutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_migration_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeRolloutResponse.ProtoReflect.Descriptor instead.
+func (*ChangeRolloutResponse) Descriptor() ([]byte, []int) {
+	return file_spex_v1_migration_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ChangeRolloutResponse) GetApplied() *ApplySpecificationResponse {
+	if x != nil {
+		return x.Applied
+	}
+	return nil
+}
+
+func (x *ChangeRolloutResponse) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+func (x *ChangeRolloutResponse) GetSuspended() []string {
+	if x != nil {
+		return x.Suspended
+	}
+	return nil
+}
+
 var File_spex_v1_migration_proto protoreflect.FileDescriptor
 
 const file_spex_v1_migration_proto_rawDesc = "" +
@@ -762,10 +950,25 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1c\n" +
 	"\tinstances\x18\x03 \x01(\x04R\tinstances\x12\x1a\n" +
-	"\bexamples\x18\x04 \x03(\tR\bexamples2\xc4\x01\n" +
+	"\bexamples\x18\x04 \x03(\tR\bexamples\"\x94\x01\n" +
+	"\x14ChangeRolloutRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12.\n" +
+	"\x06action\x18\x03 \x01(\x0e2\x16.spex.v1.RolloutActionR\x06action\x12\x1a\n" +
+	"\bdocument\x18\x04 \x01(\tR\bdocument\"\x8a\x01\n" +
+	"\x15ChangeRolloutResponse\x12=\n" +
+	"\aapplied\x18\x01 \x01(\v2#.spex.v1.ApplySpecificationResponseR\aapplied\x12\x14\n" +
+	"\x05where\x18\x02 \x01(\tR\x05where\x12\x1c\n" +
+	"\tsuspended\x18\x03 \x03(\tR\tsuspended*~\n" +
+	"\rRolloutAction\x12\x1e\n" +
+	"\x1aROLLOUT_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14ROLLOUT_ACTION_BEGIN\x10\x01\x12\x19\n" +
+	"\x15ROLLOUT_ACTION_FINISH\x10\x02\x12\x18\n" +
+	"\x14ROLLOUT_ACTION_ABORT\x10\x032\x94\x02\n" +
 	"\x10MigrationService\x12W\n" +
 	"\x10TrySpecification\x12 .spex.v1.TrySpecificationRequest\x1a!.spex.v1.TrySpecificationResponse\x12W\n" +
-	"\x10MigrateInstances\x12 .spex.v1.MigrateInstancesRequest\x1a!.spex.v1.MigrateInstancesResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
+	"\x10MigrateInstances\x12 .spex.v1.MigrateInstancesRequest\x1a!.spex.v1.MigrateInstancesResponse\x12N\n" +
+	"\rChangeRollout\x12\x1d.spex.v1.ChangeRolloutRequest\x1a\x1e.spex.v1.ChangeRolloutResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
 
 var (
 	file_spex_v1_migration_proto_rawDescOnce sync.Once
@@ -779,38 +982,47 @@ func file_spex_v1_migration_proto_rawDescGZIP() []byte {
 	return file_spex_v1_migration_proto_rawDescData
 }
 
-var file_spex_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_spex_v1_migration_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_spex_v1_migration_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_spex_v1_migration_proto_goTypes = []any{
-	(*TrySpecificationRequest)(nil),  // 0: spex.v1.TrySpecificationRequest
-	(*TrySpecificationResponse)(nil), // 1: spex.v1.TrySpecificationResponse
-	(*StepChange)(nil),               // 2: spex.v1.StepChange
-	(*ChangedStep)(nil),              // 3: spex.v1.ChangedStep
-	(*MigrateInstancesRequest)(nil),  // 4: spex.v1.MigrateInstancesRequest
-	(*MigrateInstancesResponse)(nil), // 5: spex.v1.MigrateInstancesResponse
-	(*StayedInstances)(nil),          // 6: spex.v1.StayedInstances
-	nil,                              // 7: spex.v1.TrySpecificationResponse.ChangedStepsEntry
-	(v1.ModelMode)(0),                // 8: spex.types.v1.ModelMode
-	(*ShardFailure)(nil),             // 9: spex.v1.ShardFailure
-	(*v1.Transition)(nil),            // 10: spex.types.v1.Transition
+	(RolloutAction)(0),                 // 0: spex.v1.RolloutAction
+	(*TrySpecificationRequest)(nil),    // 1: spex.v1.TrySpecificationRequest
+	(*TrySpecificationResponse)(nil),   // 2: spex.v1.TrySpecificationResponse
+	(*StepChange)(nil),                 // 3: spex.v1.StepChange
+	(*ChangedStep)(nil),                // 4: spex.v1.ChangedStep
+	(*MigrateInstancesRequest)(nil),    // 5: spex.v1.MigrateInstancesRequest
+	(*MigrateInstancesResponse)(nil),   // 6: spex.v1.MigrateInstancesResponse
+	(*StayedInstances)(nil),            // 7: spex.v1.StayedInstances
+	(*ChangeRolloutRequest)(nil),       // 8: spex.v1.ChangeRolloutRequest
+	(*ChangeRolloutResponse)(nil),      // 9: spex.v1.ChangeRolloutResponse
+	nil,                                // 10: spex.v1.TrySpecificationResponse.ChangedStepsEntry
+	(v1.ModelMode)(0),                  // 11: spex.types.v1.ModelMode
+	(*ShardFailure)(nil),               // 12: spex.v1.ShardFailure
+	(*v1.Transition)(nil),              // 13: spex.types.v1.Transition
+	(*ApplySpecificationResponse)(nil), // 14: spex.v1.ApplySpecificationResponse
 }
 var file_spex_v1_migration_proto_depIdxs = []int32{
-	8,  // 0: spex.v1.TrySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	7,  // 1: spex.v1.TrySpecificationResponse.changed_steps:type_name -> spex.v1.TrySpecificationResponse.ChangedStepsEntry
-	2,  // 2: spex.v1.TrySpecificationResponse.changes:type_name -> spex.v1.StepChange
-	9,  // 3: spex.v1.TrySpecificationResponse.failures:type_name -> spex.v1.ShardFailure
-	10, // 4: spex.v1.StepChange.transition:type_name -> spex.types.v1.Transition
-	3,  // 5: spex.v1.StepChange.examples:type_name -> spex.v1.ChangedStep
-	6,  // 6: spex.v1.MigrateInstancesResponse.stayed:type_name -> spex.v1.StayedInstances
-	9,  // 7: spex.v1.MigrateInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	0,  // 8: spex.v1.MigrationService.TrySpecification:input_type -> spex.v1.TrySpecificationRequest
-	4,  // 9: spex.v1.MigrationService.MigrateInstances:input_type -> spex.v1.MigrateInstancesRequest
-	1,  // 10: spex.v1.MigrationService.TrySpecification:output_type -> spex.v1.TrySpecificationResponse
-	5,  // 11: spex.v1.MigrationService.MigrateInstances:output_type -> spex.v1.MigrateInstancesResponse
-	10, // [10:12] is the sub-list for method output_type
-	8,  // [8:10] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	11, // 0: spex.v1.TrySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	10, // 1: spex.v1.TrySpecificationResponse.changed_steps:type_name -> spex.v1.TrySpecificationResponse.ChangedStepsEntry
+	3,  // 2: spex.v1.TrySpecificationResponse.changes:type_name -> spex.v1.StepChange
+	12, // 3: spex.v1.TrySpecificationResponse.failures:type_name -> spex.v1.ShardFailure
+	13, // 4: spex.v1.StepChange.transition:type_name -> spex.types.v1.Transition
+	4,  // 5: spex.v1.StepChange.examples:type_name -> spex.v1.ChangedStep
+	7,  // 6: spex.v1.MigrateInstancesResponse.stayed:type_name -> spex.v1.StayedInstances
+	12, // 7: spex.v1.MigrateInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	0,  // 8: spex.v1.ChangeRolloutRequest.action:type_name -> spex.v1.RolloutAction
+	14, // 9: spex.v1.ChangeRolloutResponse.applied:type_name -> spex.v1.ApplySpecificationResponse
+	1,  // 10: spex.v1.MigrationService.TrySpecification:input_type -> spex.v1.TrySpecificationRequest
+	5,  // 11: spex.v1.MigrationService.MigrateInstances:input_type -> spex.v1.MigrateInstancesRequest
+	8,  // 12: spex.v1.MigrationService.ChangeRollout:input_type -> spex.v1.ChangeRolloutRequest
+	2,  // 13: spex.v1.MigrationService.TrySpecification:output_type -> spex.v1.TrySpecificationResponse
+	6,  // 14: spex.v1.MigrationService.MigrateInstances:output_type -> spex.v1.MigrateInstancesResponse
+	9,  // 15: spex.v1.MigrationService.ChangeRollout:output_type -> spex.v1.ChangeRolloutResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_migration_proto_init() }
@@ -824,13 +1036,14 @@ func file_spex_v1_migration_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_migration_proto_rawDesc), len(file_spex_v1_migration_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   8,
+			NumEnums:      1,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_spex_v1_migration_proto_goTypes,
 		DependencyIndexes: file_spex_v1_migration_proto_depIdxs,
+		EnumInfos:         file_spex_v1_migration_proto_enumTypes,
 		MessageInfos:      file_spex_v1_migration_proto_msgTypes,
 	}.Build()
 	File_spex_v1_migration_proto = out.File

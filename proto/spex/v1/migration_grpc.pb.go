@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	MigrationService_TrySpecification_FullMethodName = "/spex.v1.MigrationService/TrySpecification"
 	MigrationService_MigrateInstances_FullMethodName = "/spex.v1.MigrationService/MigrateInstances"
+	MigrationService_ChangeRollout_FullMethodName    = "/spex.v1.MigrationService/ChangeRollout"
 )
 
 // MigrationServiceClient is the client API for MigrationService service.
@@ -34,6 +35,9 @@ type MigrationServiceClient interface {
 	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
 	// repeated.
 	MigrateInstances(ctx context.Context, in *MigrateInstancesRequest, opts ...grpc.CallOption) (*MigrateInstancesResponse, error)
+	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
+	// next, with the version and the expression of the response. The call may be repeated. It needs feature level 11.
+	ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error)
 }
 
 type migrationServiceClient struct {
@@ -64,6 +68,16 @@ func (c *migrationServiceClient) MigrateInstances(ctx context.Context, in *Migra
 	return out, nil
 }
 
+func (c *migrationServiceClient) ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeRolloutResponse)
+	err := c.cc.Invoke(ctx, MigrationService_ChangeRollout_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MigrationServiceServer is the server API for MigrationService service.
 // All implementations must embed UnimplementedMigrationServiceServer
 // for forward compatibility.
@@ -75,6 +89,9 @@ type MigrationServiceServer interface {
 	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
 	// repeated.
 	MigrateInstances(context.Context, *MigrateInstancesRequest) (*MigrateInstancesResponse, error)
+	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
+	// next, with the version and the expression of the response. The call may be repeated. It needs feature level 11.
+	ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error)
 	mustEmbedUnimplementedMigrationServiceServer()
 }
 
@@ -90,6 +107,9 @@ func (UnimplementedMigrationServiceServer) TrySpecification(context.Context, *Tr
 }
 func (UnimplementedMigrationServiceServer) MigrateInstances(context.Context, *MigrateInstancesRequest) (*MigrateInstancesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MigrateInstances not implemented")
+}
+func (UnimplementedMigrationServiceServer) ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeRollout not implemented")
 }
 func (UnimplementedMigrationServiceServer) mustEmbedUnimplementedMigrationServiceServer() {}
 func (UnimplementedMigrationServiceServer) testEmbeddedByValue()                          {}
@@ -148,6 +168,24 @@ func _MigrationService_MigrateInstances_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MigrationService_ChangeRollout_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeRolloutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MigrationServiceServer).ChangeRollout(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MigrationService_ChangeRollout_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MigrationServiceServer).ChangeRollout(ctx, req.(*ChangeRolloutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // MigrationService_ServiceDesc is the grpc.ServiceDesc for MigrationService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +200,10 @@ var MigrationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MigrateInstances",
 			Handler:    _MigrationService_MigrateInstances_Handler,
+		},
+		{
+			MethodName: "ChangeRollout",
+			Handler:    _MigrationService_ChangeRollout_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -4345,7 +4345,9 @@ type ApplySpecificationResponse struct {
 	Warnings []string `protobuf:"bytes,500,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The rules, fields and timeouts that differ from the previous version, for people: the old form after "-", the new one after
 	// "+". After 100, a last element counts the rest.
-	Changes       []string `protobuf:"bytes,501,rep,name=changes,proto3" json:"changes,omitempty"`
+	Changes []string `protobuf:"bytes,501,rep,name=changes,proto3" json:"changes,omitempty"`
+	// The version allows both ways of an open rollout. Applying the old or the new file of the rollout changes nothing.
+	RolloutOpen   bool `protobuf:"varint,505,opt,name=rollout_open,json=rolloutOpen,proto3" json:"rollout_open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4511,6 +4513,13 @@ func (x *ApplySpecificationResponse) GetChanges() []string {
 		return x.Changes
 	}
 	return nil
+}
+
+func (x *ApplySpecificationResponse) GetRolloutOpen() bool {
+	if x != nil {
+		return x.RolloutOpen
+	}
+	return false
 }
 
 type GetSpecificationRequest struct {
@@ -6733,7 +6742,7 @@ func (x *Checked) GetWithdrawnInstances() uint64 {
 // BlindSpot is something that was not checked. It is neither a pass nor a deviation.
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "no_steps", "learning", "pending",
+	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "rollout", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
 	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -7285,8 +7294,10 @@ type DeviationInfo struct {
 	LastSettledTime       *timestamppb.Timestamp `protobuf:"bytes,1004,opt,name=last_settled_time,json=lastSettledTime,proto3" json:"last_settled_time,omitempty"`
 	// Between nodes only: for the rule of a retired version, the names of all rules of that version.
 	RulesOfVersion []string `protobuf:"bytes,1100,rep,name=rules_of_version,json=rulesOfVersion,proto3" json:"rules_of_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If it is open or back although the newest version allows it: how many instances are still at risk, and what to do. For people.
+	Advice        string `protobuf:"bytes,1104,opt,name=advice,proto3" json:"advice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeviationInfo) Reset() {
@@ -7625,6 +7636,13 @@ func (x *DeviationInfo) GetRulesOfVersion() []string {
 		return x.RulesOfVersion
 	}
 	return nil
+}
+
+func (x *DeviationInfo) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
 }
 
 // Rejection is the record of a review that found a deviation wrong.
@@ -11997,7 +12015,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11unevaluated_error\x18\b \x01(\tR\x10unevaluatedError\"M\n" +
 	"\x19ApplySpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\xd0\x06\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xf4\x06\n" +
 	"\x1aApplySpecificationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
@@ -12021,7 +12039,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x16acceptances_kept_count\x18\xe8\x01 \x01(\rR\x14acceptancesKeptCount\x12;\n" +
 	"\x19acceptances_dropped_count\x18\xe9\x01 \x01(\rR\x17acceptancesDroppedCount\x12\x1b\n" +
 	"\bwarnings\x18\xf4\x03 \x03(\tR\bwarnings\x12\x19\n" +
-	"\achanges\x18\xf5\x03 \x03(\tR\achanges\"e\n" +
+	"\achanges\x18\xf5\x03 \x03(\tR\achanges\x12\"\n" +
+	"\frollout_open\x18\xf9\x03 \x01(\bR\vrolloutOpen\"e\n" +
 	"\x17GetSpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -12277,7 +12296,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xd5\x0e\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xee\x0e\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -12327,7 +12346,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tunsettled\x18\xea\a \x01(\x04R\tunsettled\x126\n" +
 	"\x16unsettled_consequences\x18\xeb\a \x01(\x04R\x15unsettledConsequences\x12G\n" +
 	"\x11last_settled_time\x18\xec\a \x01(\v2\x1a.google.protobuf.TimestampR\x0flastSettledTime\x12)\n" +
-	"\x10rules_of_version\x18\xcc\b \x03(\tR\x0erulesOfVersion\"\x87\x01\n" +
+	"\x10rules_of_version\x18\xcc\b \x03(\tR\x0erulesOfVersion\x12\x17\n" +
+	"\x06advice\x18\xd0\b \x01(\tR\x06advice\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +

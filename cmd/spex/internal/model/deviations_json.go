@@ -82,6 +82,7 @@ func triageToJSON(t *spexv1.Triage) *triageJSON {
 func listToJSON(resp *spexv1.ListDeviationsResponse) []deviationJSON {
 	return cli.MapSlice(resp.GetList(), func(d *spexv1.DeviationInfo) deviationJSON {
 		out := deviationToJSON(d)
+		out.Advice = d.GetAdvice()
 		if d.GetRule() != "" {
 			out.asRule(resp, d.GetRule(), d.GetKind())
 		}

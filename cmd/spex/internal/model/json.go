@@ -95,6 +95,8 @@ type deviationJSON struct {
 	Rule         *ruleCountsJSON        `json:"rule"`          // null unless the element is about a rule
 
 	Diagnosis *diagnosisJSON `json:"diagnosis,omitempty"` // if an id was given
+
+	Advice string `json:"advice,omitempty"` // if the newest version allows it: what to do, human-readable
 }
 
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {

@@ -271,6 +271,8 @@ type appliedVersion struct {
 	acceptances []*spexv1.AcceptedTransition
 	// ownStates has the states that a learned model has without an acceptance, and the specification lacks.
 	ownStates map[string]bool
+	// ofRollout is set if the version allows both ways of a rollout, and so has no file.
+	ofRollout bool
 }
 
 func readApplied(ctx context.Context, c *client.Client, name string, version uint64) (*appliedVersion, error) {
@@ -278,7 +280,7 @@ func readApplied(ctx context.Context, c *client.Client, name string, version uin
 	if err != nil {
 		return nil, err
 	}
-	v := &appliedVersion{version: version, ownStates: map[string]bool{}}
+	v := &appliedVersion{version: version, ownStates: map[string]bool{}, ofRollout: m.GetRollout() != nil}
 	if v.spec, err = spec.FromProto(m); err != nil {
 		return nil, fmt.Errorf("the server sent a specification that this program does not understand: %w", err)
 	}

@@ -139,6 +139,9 @@ func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
 	if err != nil {
 		return err
 	}
+	if applied.ofRollout {
+		return cli.AnswerNo("a rollout of %q is open, so nothing is changed: end it first, or edit the new file and run 'spex spec apply --rollout' again", r.out.Name)
+	}
 	r.base = applied.version
 	if r.out.File == "" {
 		if r.out.File, err = falsealarm.FindFile(applied.spec); err != nil {

@@ -82,6 +82,8 @@ type specAppliedJSON struct {
 	Changes  []string `json:"changes,omitempty"`  // the rules, fields, timeouts and lines with `in` that differ from the previous version, human-readable; absent without any
 
 	OtherRetention uint64 `json:"other_retention,omitempty"` // the instances of versions that prune in another way, until `spec migrate`; absent without any
+	CouldAccuse    uint64 `json:"could_accuse,omitempty"`    // the running instances of other versions that could be accused of what this change allows; absent without any
+	RolloutOpen    bool   `json:"rollout_open,omitempty"`    // the file belongs to an open rollout, whose version stays; absent otherwise
 }
 
 // specJSON is a specification, as in spec get.

@@ -16,20 +16,31 @@ import (
 // otherRetention counts the instances of the versions that prune in another way than one that was applied. After an error, there may be
 // more.
 func otherRetention(ctx context.Context, c *client.Client, applied *typesv1.Specification, version uint64) (n uint64, err error) {
-	counts, err := c.Count(ctx, client.CountFilter{Spec: applied.GetName(), Limit: protocol.MaxStates})
+	return countOfOtherVersions(ctx, c, applied.GetName(), version, func(other *typesv1.Specification) func(string) bool {
+		differs := migration.Retention(other) != migration.Retention(applied)
+		return func(string) bool { return differs }
+	})
+}
+
+// stateSelector returns the function that selects states of a version.
+type stateSelector func(*typesv1.Specification) func(state string) bool
+
+// countOfOtherVersions counts the instances that lack a version and are in a selected state. After an error, there may be more.
+func countOfOtherVersions(ctx context.Context, c *client.Client, name string, version uint64, selector stateSelector) (n uint64, err error) {
+	counts, err := c.Count(ctx, client.CountFilter{Spec: name, Limit: protocol.MaxStates})
 	if err == nil && counts.GetTruncated() {
 		err = fmt.Errorf("they are in more than %d states", protocol.MaxStates)
 	}
-	differs := map[uint64]bool{version: false}
+	selects := map[uint64]func(string) bool{version: func(string) bool { return false }}
 	for _, state := range counts.GetStates() {
-		if _, known := differs[state.GetSpecVersion()]; !known {
-			other, _, err := c.GetSpecification(ctx, applied.GetName(), state.GetSpecVersion())
+		if _, known := selects[state.GetSpecVersion()]; !known {
+			other, _, err := c.GetSpecification(ctx, name, state.GetSpecVersion())
 			if err != nil {
 				return n, err
 			}
-			differs[state.GetSpecVersion()] = migration.Retention(other) != migration.Retention(applied)
+			selects[state.GetSpecVersion()] = selector(other)
 		}
-		if differs[state.GetSpecVersion()] {
+		if selects[state.GetSpecVersion()](state.GetState()) {
 			n += state.GetInstances()
 		}
 	}
@@ -38,7 +49,7 @@ func otherRetention(ctx context.Context, c *client.Client, applied *typesv1.Spec
 
 // noteRetention adds to the result of an application how many instances its retention does not reach.
 func (r *specAppliedJSON) noteRetention(ctx context.Context, a *cli.App, c *client.Client, applied *typesv1.Specification) {
-	if max(r.Version, r.PreviousVersion) <= 1 {
+	if max(r.Version, r.PreviousVersion) <= 1 || r.RolloutOpen {
 		return
 	}
 	count, cancel := context.WithTimeout(ctx, view.SpecLookup) // a shard without a leader must not hold up the command

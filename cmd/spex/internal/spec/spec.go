@@ -24,6 +24,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		Short: "Apply, read, check and discover specifications",
 	},
 		newSpecApplyCommand(a),
+		newSpecRolloutCommand(a),
 		newSpecMigrateCommand(a),
 		newSpecAmendCommand(a),
 		newSpecGetCommand(a),
@@ -36,7 +37,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 }
 
 func newSpecApplyCommand(a *cli.App) *cobra.Command {
-	var dryRun bool
+	var dryRun, rollOut bool
 	var limit uint64
 	cmd := &cobra.Command{
 		Use:   "apply FILE...",
@@ -49,6 +50,12 @@ may hold one: the specification is named after the file, and every step is check
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
 and timeouts that changed, which acceptances still hold, and how many instances keep another
 prune_timeout or other prunable_states.
+
+Running instances keep their version, so a new step could accuse them; the command says how
+many. --rollout applies a version that allows the old and the new way instead, and moves the
+running instances to it. Deploy once it has succeeded, and then run 'spex spec rollout finish'.
+It may be interrupted and repeated, and takes a specification of up to 4 MiB. While a rollout
+is open, applying its old or its new file changes nothing, and any other file is refused.
 
 --dry-run applies nothing. It judges the stored histories by each file, and shows the steps
 that would be judged differently, and how many instances would be pruned. The exit status
@@ -74,12 +81,15 @@ It cannot tell the result for:
   - with 'model: learned', unclear and pending steps, and whether a step would become allowed
     after a cut in the history or after the first step that made its run impossible.
 
-Instances keep their version until 'spex spec migrate'.`,
-		Example: "  spex spec apply order.yaml",
+Without --rollout, instances keep their version until 'spex spec migrate'.`,
+		Example: "  spex spec apply order.yaml\n  spex spec apply --rollout order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("limit") && !dryRun {
 				return cli.Usagef("--limit is for --dry-run")
+			}
+			if dryRun && rollOut {
+				return cli.Usagef("give either --dry-run or --rollout")
 			}
 			specs, warnings, err := inputs.ParseSpecsToApply(a, args)
 			if err != nil {
@@ -89,11 +99,15 @@ Instances keep their version until 'spex spec migrate'.`,
 				if dryRun {
 					return trySpecs(cmd.Context(), a, c, args, specs, limit)
 				}
+				if rollOut {
+					return beginRollouts(cmd.Context(), a, c, args, specs)
+				}
 				return applySpecs(cmd.Context(), a, c, args, specs, warnings)
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "apply nothing, and show which stored steps would be judged differently")
+	cmd.Flags().BoolVar(&rollOut, "rollout", false, "allow the old and the new way for all instances, until 'spex spec rollout finish'")
 	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
 	return cmd
 }
@@ -120,9 +134,10 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AddedCount: resp.GetAddedCount(), RemovedCount: resp.GetRemovedCount(), TakenOver: resp.GetTakenOver(),
 			AcceptancesKept: view.TransitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
 			AcceptancesDropped: view.TransitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
-			Warnings: warnings[i], Changes: resp.GetChanges(),
+			Warnings: warnings[i], Changes: resp.GetChanges(), RolloutOpen: resp.GetRolloutOpen(),
 		})
 		out[i].noteRetention(ctx, a, c, s.Proto())
+		out[i].noteExposed(ctx, a, c, s.Proto())
 	}
 	// The output includes what was applied before a failure: it stays applied.
 	err := a.Emit(out, func(w io.Writer, p cli.Painter) {
@@ -137,6 +152,7 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			}
 			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
 			r.drawRetention(w)
+			r.drawExposed(w)
 		}
 	})
 	return errors.Join(failure, err)
@@ -194,6 +210,9 @@ func (s specInfoJSON) hasModel() bool {
 
 // nextStep states whether the next steps are checked, refused or only learned.
 func nextStep(r specAppliedJSON) string {
+	if r.RolloutOpen {
+		return rolloutIsOpen
+	}
 	switch r.ModelMode {
 	case "sealed":
 		return "every step is checked"

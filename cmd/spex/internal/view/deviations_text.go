@@ -84,6 +84,9 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 			notes = append(notes, fmt.Sprintf("last in version %d, which is not the newest", d.GetSpecVersion()))
 		}
 	}
+	if d.GetAdvice() != "" {
+		notes = append(notes, d.GetAdvice())
+	}
 	return notes
 }
 

@@ -43,7 +43,16 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		draw("NOT CHECKED: "+g.Heading, groups[g.Name])
 	}
 	draw("NOT CHECKED", groups[""])
-	draw("NOT CHECKED: nothing to do", resp.GetMarkedBlindSpots())
+	var rollouts, marked []*spexv1.BlindSpot
+	for _, b := range resp.GetMarkedBlindSpots() {
+		if b.GetKind() == triage.Rollout {
+			rollouts = append(rollouts, b)
+		} else {
+			marked = append(marked, b)
+		}
+	}
+	draw("OPEN ROLLOUTS", rollouts)
+	draw("NOT CHECKED: nothing to do", marked)
 	if markable {
 		cli.Printf(w, "'spex deviations ID' shows the instances of a line, and how to mark it.\n\n")
 	}

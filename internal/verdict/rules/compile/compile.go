@@ -39,10 +39,14 @@ func Specification(m *typesv1.Specification) (*typesv1.Specification, error) {
 	return m, nil
 }
 
-// Source returns a stored specification as users see it, without programs. It does not change m, which may be nil.
+// Source returns a stored specification as users see it, without programs and without the two versions of a rollout. It does not
+// change m, which may be nil.
 func Source(m *typesv1.Specification) *typesv1.Specification {
-	if len(m.GetRules()) > 0 {
+	if len(m.GetRules()) > 0 || m.GetRollout() != nil {
 		m = proto.CloneOf(m)
+	}
+	if r := m.GetRollout(); r != nil {
+		r.From, r.To = nil, nil
 	}
 	for _, r := range m.GetRules() {
 		r.Program = nil

@@ -1623,7 +1623,9 @@ type Specification struct {
 	// How far the clocks of the programs that report one instance may differ. Absent means the default of 1 second.
 	ClockTolerance *durationpb.Duration `protobuf:"bytes,700,opt,name=clock_tolerance,json=clockTolerance,proto3" json:"clock_tolerance,omitempty"`
 	// Steps are judged in the order in which they arrive, whatever their event times.
-	ArrivalOrder  bool `protobuf:"varint,701,opt,name=arrival_order,json=arrivalOrder,proto3" json:"arrival_order,omitempty"`
+	ArrivalOrder bool `protobuf:"varint,701,opt,name=arrival_order,json=arrivalOrder,proto3" json:"arrival_order,omitempty"`
+	// Set by the server for a version that allows both ways of a rollout. It is ignored in requests.
+	Rollout       *Rollout `protobuf:"bytes,705,opt,name=rollout,proto3" json:"rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1798,6 +1800,85 @@ func (x *Specification) GetArrivalOrder() bool {
 	return false
 }
 
+func (x *Specification) GetRollout() *Rollout {
+	if x != nil {
+		return x.Rollout
+	}
+	return nil
+}
+
+// Rollout says between which versions a rollout stands.
+type Rollout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the old version.
+	FromVersion uint64 `protobuf:"varint,1,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
+	// The old and the new version, each an encoded Specification. They are stored, and left out of responses.
+	From []byte `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	To   []byte `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	// The rules and timeouts that are not checked meanwhile, for people.
+	Suspended     []string `protobuf:"bytes,4,rep,name=suspended,proto3" json:"suspended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rollout) Reset() {
+	*x = Rollout{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rollout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rollout) ProtoMessage() {}
+
+func (x *Rollout) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
+func (*Rollout) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Rollout) GetFromVersion() uint64 {
+	if x != nil {
+		return x.FromVersion
+	}
+	return 0
+}
+
+func (x *Rollout) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Rollout) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Rollout) GetSuspended() []string {
+	if x != nil {
+		return x.Suspended
+	}
+	return nil
+}
+
 // Stay allows actions that keep the state. Unlike other loops, they neither keep a state from
 // being final nor restart its time. It needs feature level 9.
 type Stay struct {
@@ -1811,7 +1892,7 @@ type Stay struct {
 
 func (x *Stay) Reset() {
 	*x = Stay{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1904,7 @@ func (x *Stay) String() string {
 func (*Stay) ProtoMessage() {}
 
 func (x *Stay) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1917,7 @@ func (x *Stay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stay.ProtoReflect.Descriptor instead.
 func (*Stay) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Stay) GetActions() []string {
@@ -1864,7 +1945,7 @@ type DataField struct {
 
 func (x *DataField) Reset() {
 	*x = DataField{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1957,7 @@ func (x *DataField) String() string {
 func (*DataField) ProtoMessage() {}
 
 func (x *DataField) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +1970,7 @@ func (x *DataField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataField.ProtoReflect.Descriptor instead.
 func (*DataField) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DataField) GetName() string {
@@ -1918,7 +1999,7 @@ type StateTimeout struct {
 
 func (x *StateTimeout) Reset() {
 	*x = StateTimeout{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +2011,7 @@ func (x *StateTimeout) String() string {
 func (*StateTimeout) ProtoMessage() {}
 
 func (x *StateTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2024,7 @@ func (x *StateTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateTimeout.ProtoReflect.Descriptor instead.
 func (*StateTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StateTimeout) GetState() string {
@@ -1985,7 +2066,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2078,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2091,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Rule) GetName() string {
@@ -2095,7 +2176,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2188,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2201,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Instruction) GetOp() string {
@@ -2204,7 +2285,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2297,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2310,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Finding) GetKind() ReportKind {
@@ -2388,7 +2469,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2481,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2494,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Revision) GetTime() *timestamppb.Timestamp {
@@ -2470,7 +2551,7 @@ type RuleCounts struct {
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2482,7 +2563,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2495,7 +2576,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2591,7 +2672,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2684,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2697,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2686,7 +2767,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2779,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2792,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -2827,7 +2908,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2920,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2933,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -2891,7 +2972,7 @@ type Sender struct {
 
 func (x *Sender) Reset() {
 	*x = Sender{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +2984,7 @@ func (x *Sender) String() string {
 func (*Sender) ProtoMessage() {}
 
 func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +2997,7 @@ func (x *Sender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sender.ProtoReflect.Descriptor instead.
 func (*Sender) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Sender) GetService() string {
@@ -2953,7 +3034,7 @@ type Transaction struct {
 
 func (x *Transaction) Reset() {
 	*x = Transaction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3046,7 @@ func (x *Transaction) String() string {
 func (*Transaction) ProtoMessage() {}
 
 func (x *Transaction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3059,7 @@ func (x *Transaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
 func (*Transaction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Transaction) GetId() string {
@@ -3007,7 +3088,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3100,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3032,7 +3113,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -3067,7 +3148,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3160,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3173,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Position) GetSource() string {
@@ -3168,7 +3249,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3261,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3274,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3324,7 +3405,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3417,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3430,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3403,7 +3484,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3496,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3509,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Past) GetActions() []string {
@@ -3489,7 +3570,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3582,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3595,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3562,7 +3643,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3574,7 +3655,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3587,7 +3668,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3638,7 +3719,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3731,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3744,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3724,7 +3805,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3736,7 +3817,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3749,7 +3830,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3815,7 +3896,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3908,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +3921,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3913,7 +3994,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4006,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4019,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3988,7 +4069,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4081,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4094,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4051,7 +4132,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4063,7 +4144,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4076,7 +4157,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4124,7 +4205,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4136,7 +4217,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4149,7 +4230,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4246,7 +4327,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tKIND_NONE\x10\x01\x12\f\n" +
 	"\bKIND_ALL\x10\x02\x12\x11\n" +
 	"\rKIND_TERMINAL\x10\x03\x12\r\n" +
-	"\tKIND_LIST\x10\x04\"\xc6\b\n" +
+	"\tKIND_LIST\x10\x04\"\xf9\b\n" +
 	"\rSpecification\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -4268,7 +4349,13 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\btimeouts\x18\xf7\x03 \x03(\v2\x1b.spex.types.v1.StateTimeoutR\btimeouts\x12*\n" +
 	"\x05stays\x18\xf8\x03 \x03(\v2\x13.spex.types.v1.StayR\x05stays\x12C\n" +
 	"\x0fclock_tolerance\x18\xbc\x05 \x01(\v2\x19.google.protobuf.DurationR\x0eclockTolerance\x12$\n" +
-	"\rarrival_order\x18\xbd\x05 \x01(\bR\farrivalOrder\"8\n" +
+	"\rarrival_order\x18\xbd\x05 \x01(\bR\farrivalOrder\x121\n" +
+	"\arollout\x18\xc1\x05 \x01(\v2\x16.spex.types.v1.RolloutR\arollout\"n\n" +
+	"\aRollout\x12!\n" +
+	"\ffrom_version\x18\x01 \x01(\x04R\vfromVersion\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\fR\x02to\x12\x1c\n" +
+	"\tsuspended\x18\x04 \x03(\tR\tsuspended\"8\n" +
 	"\x04Stay\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\"L\n" +
@@ -4672,7 +4759,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4697,36 +4784,37 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*ErrorPolicy)(nil),           // 20: spex.types.v1.ErrorPolicy
 	(*PrunableStates)(nil),        // 21: spex.types.v1.PrunableStates
 	(*Specification)(nil),         // 22: spex.types.v1.Specification
-	(*Stay)(nil),                  // 23: spex.types.v1.Stay
-	(*DataField)(nil),             // 24: spex.types.v1.DataField
-	(*StateTimeout)(nil),          // 25: spex.types.v1.StateTimeout
-	(*Rule)(nil),                  // 26: spex.types.v1.Rule
-	(*Instruction)(nil),           // 27: spex.types.v1.Instruction
-	(*Finding)(nil),               // 28: spex.types.v1.Finding
-	(*Revision)(nil),              // 29: spex.types.v1.Revision
-	(*RuleCounts)(nil),            // 30: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 31: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 32: spex.types.v1.Judgement
-	(*Origin)(nil),                // 33: spex.types.v1.Origin
-	(*Sender)(nil),                // 34: spex.types.v1.Sender
-	(*Transaction)(nil),           // 35: spex.types.v1.Transaction
-	(*Consequences)(nil),          // 36: spex.types.v1.Consequences
-	(*Position)(nil),              // 37: spex.types.v1.Position
-	(*Reading)(nil),               // 38: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 39: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 40: spex.types.v1.Past
-	(*PastStep)(nil),              // 41: spex.types.v1.PastStep
-	(*Once)(nil),                  // 42: spex.types.v1.Once
-	(*RunViolation)(nil),          // 43: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 44: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 45: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 46: spex.types.v1.Space
-	(*Memory)(nil),                // 47: spex.types.v1.Memory
-	(*Grant)(nil),                 // 48: spex.types.v1.Grant
-	(*Notifications)(nil),         // 49: spex.types.v1.Notifications
-	nil,                           // 50: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 51: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 52: google.protobuf.Timestamp
+	(*Rollout)(nil),               // 23: spex.types.v1.Rollout
+	(*Stay)(nil),                  // 24: spex.types.v1.Stay
+	(*DataField)(nil),             // 25: spex.types.v1.DataField
+	(*StateTimeout)(nil),          // 26: spex.types.v1.StateTimeout
+	(*Rule)(nil),                  // 27: spex.types.v1.Rule
+	(*Instruction)(nil),           // 28: spex.types.v1.Instruction
+	(*Finding)(nil),               // 29: spex.types.v1.Finding
+	(*Revision)(nil),              // 30: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 31: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 32: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 33: spex.types.v1.Judgement
+	(*Origin)(nil),                // 34: spex.types.v1.Origin
+	(*Sender)(nil),                // 35: spex.types.v1.Sender
+	(*Transaction)(nil),           // 36: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 37: spex.types.v1.Consequences
+	(*Position)(nil),              // 38: spex.types.v1.Position
+	(*Reading)(nil),               // 39: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 40: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 41: spex.types.v1.Past
+	(*PastStep)(nil),              // 42: spex.types.v1.PastStep
+	(*Once)(nil),                  // 43: spex.types.v1.Once
+	(*RunViolation)(nil),          // 44: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 45: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 46: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 47: spex.types.v1.Space
+	(*Memory)(nil),                // 48: spex.types.v1.Memory
+	(*Grant)(nil),                 // 49: spex.types.v1.Grant
+	(*Notifications)(nil),         // 50: spex.types.v1.Notifications
+	nil,                           // 51: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -4736,57 +4824,58 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	51, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	51, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	52, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	52, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	51, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	31, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	24, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
-	26, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
-	25, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
-	23, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	51, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
-	7,  // 20: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	51, // 21: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	27, // 22: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
-	7,  // 23: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	2,  // 24: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	51, // 25: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	52, // 26: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 27: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	9,  // 28: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	52, // 29: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 30: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	52, // 31: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	52, // 32: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 33: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	23, // 34: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 35: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 36: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 37: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 38: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	37, // 39: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	41, // 40: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	50, // 41: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	52, // 42: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 43: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 44: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 45: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 46: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 47: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 48: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 49: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	52, // 50: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	52, // 51: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	52, // 52: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	52, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	32, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	25, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
+	27, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
+	26, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
+	24, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
+	52, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	23, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
+	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
+	52, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
+	2,  // 25: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	52, // 26: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	53, // 27: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 28: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	9,  // 29: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
+	53, // 30: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	19, // 31: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	53, // 32: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	53, // 33: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	19, // 34: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	24, // 35: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 36: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 37: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	19, // 38: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	19, // 39: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	38, // 40: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	42, // 41: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	51, // 42: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	53, // 43: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 44: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 45: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	19, // 46: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 47: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 48: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 49: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 50: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	53, // 51: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	53, // 52: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	53, // 53: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -4800,7 +4889,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      19,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	saleShips   = "transitions: [[new, pay, paid], [paid, ship, sent], [sent, sign, done]]\n"
+	salePacks   = "transitions: [[new, pay, paid], [paid, pack, packed], [packed, ship, sent], [sent, sign, done]]\n"
+	saleWeighs  = "transitions: [[new, pay, paid], [paid, pack, packed], [packed, ship, sent], [sent, sign, done], [sent, weigh, sent]]\n"
+	saleReviews = "transitions: [[new, pay, review], [review, approve, paid], [paid, ship, sent], [sent, sign, done]]\n"
+
+	beginSale, finishSale, abortSale = "spec apply --rollout -", "spec rollout finish sale", "spec rollout abort sale"
+)
+
+// rollingShop is a namespace with the specification sale.
+type rollingShop struct {
+	*testing.T
+	sh *shell
+}
+
+// says runs a command line, which must print some texts.
+func (s rollingShop) says(status int, line string, texts ...string) {
+	s.Helper()
+	got := s.sh.run(s.T, fields(line)...)
+	out := s.sh.stdout.String() + s.sh.stderr.String()
+	s.Logf("spex %s\n%s", line, out)
+	if got != status {
+		s.Fatalf("exit status %d, want %d", got, status)
+	}
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			s.Fatalf("the output lacks %q", text)
+		}
+	}
+}
+
+// with makes a version of sale the input of the next commands.
+func (s rollingShop) with(rest string) rollingShop {
+	s.sh.stdin = "name: sale\nmodel: specification\n" + rest
+	return s
+}
+
+// takes reports steps, which must be correct unless they begin with "!".
+func (s rollingShop) takes(id string, steps ...string) {
+	s.Helper()
+	for _, step := range steps {
+		switch rest, wrong := strings.CutPrefix(step, "!"); {
+		case step == "init":
+			s.says(cli.ExitOK, "instance init sale "+id)
+		case wrong:
+			s.says(cli.ExitNo, "instance transition "+id+" "+rest, "forbidden")
+		default:
+			s.says(cli.ExitOK, "instance transition "+id+" "+rest)
+		}
+	}
+}
+
+func (s rollingShop) client() *client.Client {
+	c, err := client.Dial(s.Context(), client.Options{Addresses: []string{s.sh.env["SPEX_ADDR"]}, Namespace: s.sh.env["SPEX_NAMESPACE"]})
+	s.must(c, err)
+	s.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func (s rollingShop) must(_ any, err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func TestRollout(t *testing.T) {
+	server, n := startServer(t), 0
+	// Each case begins with the version saleShips, and a paid instance called old.
+	run := func(name string, play func(rollingShop)) {
+		t.Run(name, func(t *testing.T) {
+			n++
+			s := rollingShop{t, newShell(server)}
+			s.sh.env["SPEX_NAMESPACE"] = fmt.Sprint("shop", n)
+			s.with(saleShips).says(cli.ExitOK, beginSale, "version 1 applied: no rollout")
+			s.takes("old", "init", "pay")
+			play(s)
+		})
+	}
+	run("both ways until the finish", func(s rollingShop) {
+		s.with(salePacks+"rules: [{name: once, action: pack, require: count.pack == 0}]").says(cli.ExitOK, beginSale, "moved 1 instance")
+		s.says(cli.ExitOK, "deviations --fail-on-deviation --fail-on-unchecked", "OPEN ROLLOUTS", "1 rollout open")
+		s.takes("old", "pack", "ship")
+		s.takes("young", "init", "pay", "ship")
+		s.takes("unpaid", "init", "!ship")
+		s.takes("waits", "init", "pay")
+		s.says(cli.ExitOK, finishSale, "version 3 applied")
+		s.takes("waits", "!ship")
+		s.takes("young", "sign")
+		s.says(cli.ExitOK, beginSale, "version 3 unchanged: no rollout")
+		s.says(cli.ExitOK, finishSale, "version 3 unchanged")
+		s.says(cli.ExitFailed, abortSale, "has no open rollout")
+	})
+	run("abort", func(s rollingShop) {
+		s.with(salePacks).says(cli.ExitOK, beginSale)
+		s.takes("young", "init", "pay", "pack")
+		s.says(cli.ExitOK, abortSale, "version 1 applied", "1 running instance stayed")
+		s.says(cli.ExitOK, abortSale, "version 1 unchanged")
+		s.takes("young", "ship")
+		s.takes("old", "!pack")
+		s.says(cli.ExitOK, beginSale, "version 2 applied: a rollout is open")
+	})
+	run("one action with two targets", func(s rollingShop) {
+		s.with(saleReviews).says(cli.ExitOK, beginSale)
+		s.takes("a", "init", "pay", "ship")
+		s.takes("b", "init", "pay", "approve", "!approve")
+		s.takes("c", "init", "pay review", "!ship")
+		s.takes("d", "init", "pay", "ship sent --from-state paid")
+		s.takes("e", "init", "pay")
+		s.says(cli.ExitOK, finishSale)
+		s.takes("e", "ship")
+		s.takes("f", "init", "pay", "!ship")
+	})
+	run("a new rule does not judge the old way", func(s rollingShop) {
+		const rules = "rules: [{name: packed, action: sign, require: count.pack == 1}]"
+		s.with(salePacks+rules).says(cli.ExitOK, beginSale, `not checked meanwhile: rule "packed"`)
+		s.says(cli.ExitOK, "deviations", `Not checked meanwhile: rule "packed"`)
+		for _, id := range []string{"stays", "migrates", "joins"} {
+			s.takes(id, "init", "pay", "ship")
+		}
+		s.says(cli.ExitOK, finishSale, "4 running instances stayed")
+		s.takes("stays", "sign")
+		s.says(cli.ExitOK, `spec migrate sale --where 'id == "migrates"'`, "1 with unchecked rules")
+		s.takes("migrates", "sign")
+		s.with(saleWeighs+rules).says(cli.ExitOK, beginSale)
+		s.takes("joins", "weigh", "sign")
+	})
+	run("totals go on", func(s rollingShop) {
+		const limit = "rules: [{name: few, action: weigh, require: count.weigh < %d}]"
+		s.with(saleWeighs+fmt.Sprintf(limit, 1)).says(cli.ExitOK, "spec apply -")
+		s.takes("a", "init", "pay", "pack", "ship", "weigh")
+		s.with(saleWeighs+fmt.Sprintf(limit, 2)).says(cli.ExitOK, beginSale)
+		s.takes("a", "weigh", "!weigh")
+	})
+	run("shorter times neither accuse nor delete", func(s rollingShop) {
+		s.takes("over", "init", "pay", "ship", "sign")
+		s.takes("moves", "init")
+		s.with(salePacks+"timeouts: {paid: 1ms}\nprune_timeout: 1ms\nprunable_states: terminal").says(cli.ExitOK, beginSale, `the timeout in "paid"`)
+		s.takes("ends", "init", "pay", "ship", "sign")
+		s.says(cli.ExitOK, finishSale, "moved 1 instance", "1 running instance stayed", "does not reach 3 instances")
+	})
+	run("other files meanwhile", func(s rollingShop) {
+		s.with(salePacks).says(cli.ExitOK, beginSale)
+		s.says(cli.ExitOK, beginSale, "version 2 unchanged: a rollout is open")
+		s.says(cli.ExitOK, "spec apply -", "version 2 unchanged: a rollout is open")
+		s.with(saleShips).says(cli.ExitOK, "spec apply -", "version 2 unchanged: a rollout is open")
+		s.says(cli.ExitFailed, beginSale, "this is its old version")
+		s.with(saleReviews).says(cli.ExitFailed, "spec apply -", "neither its old nor its new")
+		s.says(cli.ExitFailed, beginSale, "which this file lacks")
+		s.with(saleWeighs).says(cli.ExitOK, beginSale, "version 3 applied")
+		s.with(salePacks).says(cli.ExitOK, "spec apply -", "version 3 unchanged")
+		s.takes("old", "ship", "weigh")
+		s.says(cli.ExitOK, abortSale, "version 1 applied")
+	})
+	run("after a plain apply", func(s rollingShop) {
+		s.takes("second", "init")
+		s.takes("past", "init", "pay", "ship")
+		s.with(salePacks).says(cli.ExitOK, "spec apply -", "could accuse 2 running instances", "--rollout")
+		s.takes("old", "!pack")
+		s.says(cli.ExitOK, "deviations", "could still accuse 2 running instances", "--rollout")
+		s.takes("young", "init", "pay")
+		s.says(cli.ExitOK, beginSale, "moved 4 instances")
+		s.takes("second", "pay", "pack")
+		s.takes("young", "ship")
+	})
+	run("commands that stopped half way", func(s rollingShop) {
+		c := s.with(salePacks).client()
+		s.must(c.ChangeRollout(s.Context(), &spexv1.ChangeRolloutRequest{Spec: "sale", Action: spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN, Document: s.sh.stdin}))
+		s.says(cli.ExitOK, beginSale, "unchanged", "moved 1 instance")
+		s.must(c.ChangeRollout(s.Context(), &spexv1.ChangeRolloutRequest{Spec: "sale", Action: spexv1.RolloutAction_ROLLOUT_ACTION_FINISH}))
+		s.says(cli.ExitOK, finishSale, "unchanged", "moved 1 instance")
+	})
+	run("a held step", func(s rollingShop) {
+		s.takes("old", "sign --after shipping")
+		s.with(salePacks).says(cli.ExitNo, beginSale, "run the command again")
+		s.takes("old", "ship --request-id shipping")
+		s.says(cli.ExitOK, beginSale)
+	})
+	run("a source is behind", func(s rollingShop) {
+		s.with(salePacks).says(cli.ExitOK, beginSale)
+		s.must(s.client().SetWatermark(s.Context(), &spexv1.SetWatermarkRequest{Source: "log", Specs: []string{"sale"}}))
+		s.says(cli.ExitNo, finishSale, "the rollout stays open")
+	})
+	run("programs that apply their own file", func(s rollingShop) {
+		old, next := s.client(), s.client()
+		s.must(old.ApplyYAML(s.Context(), "old", []byte(s.sh.stdin)))
+		s.with(salePacks).says(cli.ExitOK, beginSale)
+		s.must(next.ApplyYAML(s.Context(), "new", []byte(s.sh.stdin)))
+		s.must(old.Init(s.Context(), "sale", "a"))
+		s.takes("a", "pay", "pack")
+		s.says(cli.ExitOK, finishSale)
+		s.must(next.Init(s.Context(), "sale", "b"))
+		s.takes("b", "pay", "!ship")
+	})
+}

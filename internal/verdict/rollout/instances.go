@@ -1,0 +1,77 @@
+package rollout
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/lookup"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Exposed returns a function that reports whether an instance of a version, in a state, could be accused of what the newest version
+// allows: a transition, a step that breaks a changed rule, or a longer stay.
+func Exposed(own, newest *typesv1.Specification) func(state string) bool {
+	old, next := newVersion(own), newVersion(newest)
+	changed := map[string]bool{} // the actions of the rules that are changed or gone
+	for _, r := range own.GetRules() {
+		if !next.hasRule(r) {
+			for _, action := range slices.Concat(r.Actions, r.Expect) {
+				changed[action] = true
+			}
+		}
+	}
+	var todo []string
+	sources := map[string][]string{}
+	for _, t := range newest.GetTransitions() {
+		sources[t.To] = append(sources[t.To], t.From)
+		_, forbidden := old.table.Find(transitionOf(t))
+		if forbidden != "" || changed[t.Action] {
+			todo = append(todo, t.From)
+		}
+	}
+	for _, state := range old.states {
+		isGone := !next.table.HasState(state) && !old.table.Final(state)
+		if isGone || next.table.HasState(state) && old.timeoutIn(state).stricter(next.timeoutIn(state)) {
+			todo = append(todo, state)
+		}
+	}
+	exposed := map[string]bool{}
+	for ; len(todo) > 0; todo = todo[1:] {
+		if state := todo[0]; !exposed[state] {
+			exposed[state] = true
+			todo = append(todo, sources[state]...)
+		}
+	}
+	return func(state string) bool { return exposed[state] }
+}
+
+// Movable says which instances of a compiled version a rollout may move to another one, without accusing them of their past or
+// deleting them: none unless ok is set, and else those that are not in one of some states.
+func Movable(own, target *typesv1.Specification) (except []string, ok bool) {
+	from, to := newVersion(own), newVersion(target)
+	for _, r := range target.GetRules() {
+		// A migration to a bridge leaves totals and deadlines unchecked if they may come from another way.
+		remembers := len(r.Expect) > 0 || reads(r, "count", "sum", "last", "last_time")
+		judgesPast := reads(r, "meta") || remembers && target.GetRollout() == nil
+		if judgesPast && !from.hasRule(r) {
+			return nil, false
+		}
+	}
+	for _, state := range to.states {
+		sooner := to.timeoutIn(state).stricter(from.timeoutIn(state)) || to.keepsIn(state) < from.keepsIn(state)
+		if sooner && from.table.HasState(state) {
+			except = append(except, state)
+		}
+	}
+	return except, true
+}
+
+// Dropped returns a transition of a version that another one forbids, as text, or "" if there is none.
+func Dropped(version, other *typesv1.Specification) string {
+	table := lookup.New(other)
+	for _, t := range version.GetTransitions() {
+		if _, forbidden := table.Find(transitionOf(t)); forbidden != "" {
+			return transitionOf(t).String()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,87 @@
+package rollout
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// origins yields the states that a state of a bridge stands for, each with every version that has it.
+func (v *version) origins(state string, ends []*version) iter.Seq2[*version, string] {
+	return func(yield func(*version, string) bool) {
+		for _, member := range v.table.Members(state) {
+			for _, end := range ends {
+				if end.table.HasState(member) && !yield(end, member) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// joinTimeouts lets an instance of both time out once each version that has its state would. It names the timeouts that are suspended.
+func joinTimeouts(both *spec.Specification, ends []*version) (suspended []string) {
+	for _, end := range ends {
+		both.TransitionTimeout = max(both.TransitionTimeout, end.def.GetTransitionTimeout().AsDuration())
+		both.TimeoutInTerminalStates = both.TimeoutInTerminalStates || end.def.GetTimeoutInTerminalStates()
+	}
+	bridge := newVersion(both.Proto())
+	both.Timeouts = map[string]time.Duration{}
+	for _, state := range bridge.states {
+		var longest timeout
+		limited := false
+		for end, member := range bridge.origins(state, ends) {
+			t := end.timeoutIn(member)
+			longest = timeout{max(longest.after, t.after), longest.restarts || t.restarts}
+			limited = limited || t.after != forever
+		}
+		// Only the transition timeout can restart, and a version has one for all states.
+		switch usual := bridge.timeoutIn(state); {
+		case longest.after == 0: // the parts are in states of different versions
+		case usual == longest, longest.restarts && !usual.stricter(longest):
+			longest = usual
+		case longest.after != forever && !longest.restarts:
+			both.Timeouts[state] = longest.after
+		case usual.after != forever:
+			longest.after = forever
+			both.Timeouts[state] = 0
+		}
+		if limited && longest.after == forever {
+			suspended = append(suspended, fmt.Sprintf("the timeout in %q", state))
+		}
+	}
+	return suspended
+}
+
+// joinRetention lets an instance of both be pruned once each version that has its state would prune it.
+func joinRetention(both *spec.Specification, ends []*version) {
+	bridge := newVersion(both.Proto())
+	var prunable []string
+	for _, state := range union(bridge.states, ends[0].def.GetPrunableStates().GetStates()) {
+		var longest time.Duration
+		for end, member := range bridge.origins(state, ends) {
+			longest = max(longest, end.keepsIn(member))
+		}
+		if longest == 0 {
+			longest = max(ends[0].keepsIn(state), ends[1].keepsIn(state))
+		}
+		if longest != forever {
+			prunable = append(prunable, state)
+			both.PruneTimeout = max(both.PruneTimeout, longest)
+		}
+	}
+	// The form of the old version spares its finished instances a migration.
+	switch kind := ends[0].def.GetPrunableStates().GetKind(); {
+	case len(prunable) == 0:
+	case kind == typesv1.PrunableStates_KIND_ALL && ends[1].def.GetPrunableStates().GetKind() == kind && slices.Equal(prunable, bridge.states):
+		both.Prunable.Kind = spec.PrunableAll
+	case kind == typesv1.PrunableStates_KIND_TERMINAL && slices.Equal(prunable, union(both.Terminal())):
+		both.Prunable.Kind = spec.PrunableTerminal
+	default:
+		both.Prunable = spec.Prunable{Kind: spec.PrunableList, States: prunable}
+	}
+}

@@ -1,0 +1,174 @@
+package rollout
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/spec"
+)
+
+// joinTransitions gives both the transitions of two versions. It joins them part by part, since old code may move one part while new
+// code moves another.
+func joinTransitions(both, old, next *spec.Specification) error {
+	if !slices.EqualFunc(old.Parts, next.Parts, func(a, b spec.Part) bool { return a.Name == b.Name }) {
+		return errors.New("the parts or their order change, and with them the name of every state: give the new workflow another name")
+	}
+	if old.InitialState != next.InitialState {
+		return fmt.Errorf("the initial state changes from %q to %q, and a version has only one: keep %[1]q, and let the new steps begin there",
+			old.InitialState, next.InitialState)
+	}
+	if len(old.Parts) == 0 {
+		whole, err := joinSystems(old, next)
+		both.InitialState, both.Transitions, both.Stays = whole.InitialState, whole.Transitions, whole.Stays
+		return err
+	}
+	oldActions, nextActions := setOf(old.Actions()), next.Actions()
+	for i, p := range old.Parts {
+		a, b := alone(p), alone(next.Parts[i])
+		inA, inB := setOf(a.Actions()), setOf(b.Actions())
+		for _, action := range nextActions {
+			if action != spec.Internal && oldActions[action] && inA[action] != inB[action] {
+				return fmt.Errorf("the part %q takes the action %q in only one version: give the new action another name", p.Name, action)
+			}
+		}
+		part, err := joinSystems(a, b)
+		if err != nil {
+			return err
+		}
+		part.Name = p.Name
+		both.Parts = append(both.Parts, part)
+	}
+	return nil
+}
+
+func alone(p spec.Part) *spec.Specification {
+	return &spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}
+}
+
+// joinSystems joins two versions without parts that have the same initial state.
+func joinSystems(old, next *spec.Specification) (spec.Part, error) {
+	both := spec.Part{InitialState: old.InitialState}
+	states := union(old.States(), next.States())
+	for _, state := range states {
+		if strings.Contains(state, lookup.Or) {
+			return both, fmt.Errorf("the state %q has %q in its name, which a rollout writes between states: rename it first", state, lookup.Or)
+		}
+	}
+	systems := []system{newSystem(old), newSystem(next)}
+	known, staying := setOf(states), map[string][]string{}
+	for ; len(states) > 0; states = states[1:] {
+		state := states[0]
+		exits := exitsOf(systems, state)
+		for _, action := range slices.Sorted(maps.Keys(exits)) {
+			e := exits[action]
+			targets := e.targets(action)
+			if !e.moves && slices.Equal(targets, []string{state}) {
+				staying[action] = append(staying[action], state)
+				continue
+			}
+			for _, to := range targets {
+				both.Transitions = append(both.Transitions, spec.Transition{From: state, Action: action, To: to})
+				if !known[to] {
+					known[to] = true
+					states = append(states, to)
+				}
+			}
+		}
+		if len(both.Transitions) > spec.MaxTransitions {
+			return both, fmt.Errorf("both versions together have more than %d transitions, which is the limit: change less at a time", spec.MaxTransitions)
+		}
+	}
+	for _, action := range slices.Sorted(maps.Keys(staying)) {
+		both.Stays = append(both.Stays, spec.Stay{Actions: []string{action}, States: staying[action]})
+	}
+	return both, nil
+}
+
+// system is one version of a part, or of a specification without parts.
+type system struct {
+	table *lookup.Table
+	// from has the transitions that begin in each state.
+	from map[string][]spec.Transition
+	// anywhere has the actions that keep any state.
+	anywhere []string
+}
+
+func newSystem(s *spec.Specification) system {
+	sys := system{table: lookup.New(s.Proto()), from: map[string][]spec.Transition{}}
+	for _, t := range s.Transitions {
+		sys.from[t.From] = append(sys.from[t.From], t)
+	}
+	for _, stay := range s.Stays {
+		if len(stay.States) == 0 {
+			sys.anywhere = append(sys.anywhere, stay.Actions...)
+		}
+	}
+	return sys
+}
+
+// exit is what the versions say about an action in a state.
+type exit struct {
+	// written has the targets of its transitions, and reached also those behind internal steps.
+	written, reached []string
+	// moves is set unless all those transitions are stays.
+	moves bool
+	// needsNoState is set if a version has only one target, so that its programs need not name it.
+	needsNoState bool
+}
+
+// exitsOf returns the exits of a state, which may be joined, by their actions.
+func exitsOf(systems []system, state string) map[string]exit {
+	exits := map[string]exit{}
+	for member := range strings.SplitSeq(state, lookup.Or) {
+		for _, sys := range systems {
+			for _, t := range sys.from[member] {
+				e := exits[t.Action]
+				e.written = append(e.written, t.To)
+				e.moves = e.moves || !sys.table.Idles(t)
+				exits[t.Action] = e
+			}
+			for _, action := range sys.table.Actions(member) {
+				e, targets := exits[action], sys.table.Targets(member, action)
+				e.reached = append(e.reached, targets...)
+				e.needsNoState = e.needsNoState || len(targets) == 1
+				exits[action] = e
+			}
+		}
+	}
+	for _, sys := range systems {
+		for _, action := range sys.anywhere {
+			if _, has := exits[action]; !has { // "any" includes the states of the other version
+				exits[action] = exit{written: []string{state}}
+			}
+		}
+	}
+	return exits
+}
+
+// targets returns the states to which the bridge leads the action of an exit.
+func (e exit) targets(action string) []string {
+	reached := union(e.reached)
+	if len(reached) < 2 || !e.needsNoState || action == spec.Internal {
+		return union(e.written)
+	}
+	return append(reached, strings.Join(reached, lookup.Or))
+}
+
+// union returns the distinct names of some lists, sorted.
+func union(lists ...[]string) []string {
+	all := slices.Concat(lists...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func setOf(names []string) map[string]bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}

@@ -1,0 +1,107 @@
+package rollout
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/lookup"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// forever is the time of a limit that does not exist.
+const forever = time.Duration(math.MaxInt64)
+
+// version is a definition, prepared for questions about its states.
+type version struct {
+	def   *typesv1.Specification
+	table *lookup.Table
+	// states and actions are sorted.
+	states, actions []string
+	timeouts        map[string]time.Duration
+	// looping has the states with a loop that restarts the transition timeout, and prunable those that prunable_states lists.
+	looping, prunable map[string]bool
+}
+
+func newVersion(def *typesv1.Specification) *version {
+	v := &version{
+		def: def, table: lookup.New(def), timeouts: map[string]time.Duration{},
+		looping: map[string]bool{}, prunable: setOf(def.GetPrunableStates().GetStates()),
+	}
+	for _, t := range def.GetTransitions() {
+		v.states, v.actions = append(v.states, t.From, t.To), append(v.actions, t.Action)
+		if t.From == t.To && !v.table.Idles(transitionOf(t)) {
+			v.looping[t.From] = true
+		}
+	}
+	v.states, v.actions = union(v.states), union(v.actions)
+	for _, t := range def.GetTimeouts() {
+		v.timeouts[t.GetState()] = orForever(t.GetTimeout().AsDuration())
+	}
+	return v
+}
+
+func transitionOf(t *typesv1.Transition) spec.Transition {
+	return spec.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}
+
+func orForever(d time.Duration) time.Duration {
+	if d == 0 {
+		return forever
+	}
+	return d
+}
+
+// lacks reports whether the programs of a version never take an action.
+func (v *version) lacks(action string) bool {
+	return action != spec.Initialisation && !v.table.HasAction(action)
+}
+
+// timeout is how long an instance may stay in a state.
+type timeout struct {
+	after time.Duration
+	// restarts is set if it counts from the last step, and not from entering the state.
+	restarts bool
+}
+
+func (v *version) timeoutIn(state string) timeout {
+	if d, listed := v.timeouts[state]; listed {
+		return timeout{after: d}
+	}
+	if v.table.Final(state) && !v.def.GetTimeoutInTerminalStates() {
+		return timeout{after: forever}
+	}
+	return timeout{after: orForever(v.def.GetTransitionTimeout().AsDuration()), restarts: v.looping[state]}
+}
+
+// stricter reports whether a timeout can pass although another has not.
+func (t timeout) stricter(other timeout) bool {
+	losesRestarts := other.restarts && !t.restarts && t.after != forever
+	return t.after < other.after || losesRestarts
+}
+
+// keepsIn returns how long a version keeps an instance in a state before it prunes it.
+func (v *version) keepsIn(state string) time.Duration {
+	switch kind := v.def.GetPrunableStates().GetKind(); {
+	case kind == typesv1.PrunableStates_KIND_ALL, kind == typesv1.PrunableStates_KIND_TERMINAL && v.table.Final(state), v.prunable[state]:
+		return orForever(v.def.GetPruneTimeout().AsDuration())
+	}
+	return forever
+}
+
+// hasRule reports whether a version has a rule with the same name and meaning.
+func (v *version) hasRule(r *typesv1.Rule) bool {
+	return slices.ContainsFunc(v.def.GetRules(), func(o *typesv1.Rule) bool { return o.Name == r.Name && sameMeaning(o, r) })
+}
+
+func sameMeaning(a, b *typesv1.Rule) bool {
+	sameTexts := a.Require == b.Require && a.When == b.When && a.Within == b.Within
+	sameActions := slices.Equal(union(a.Actions), union(b.Actions)) && slices.Equal(union(a.Expect), union(b.Expect))
+	return sameTexts && sameActions && slices.Equal(a.Per, b.Per)
+}
+
+// reads reports whether a compiled rule has one of some operands.
+func reads(r *typesv1.Rule, operands ...string) bool {
+	return slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool { return slices.Contains(operands, in.GetOp()) })
+}

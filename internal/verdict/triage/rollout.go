@@ -1,0 +1,93 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// Rollout is the kind of the line of an open rollout. Somebody has asked for it, so it is always known, and fails no gate.
+	Rollout = "rollout"
+	// Exposed is the kind of the parts in which shards count the instances that could be accused of what the newest version allows.
+	Exposed = "exposed"
+
+	// maxSuspended bounds the rules and timeouts that a sentence names.
+	maxSuspended = 10
+)
+
+// addRollouts adds the open rollouts to a response that has its summary.
+func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
+	open := 0
+	for _, c := range resp.Checked {
+		v := f.Specs[c.Spec].newest()
+		r := v.Definition.GetRollout()
+		if r == nil {
+			continue
+		}
+		open++
+		text := fmt.Sprintf("A rollout is open since %s: steps may follow version %d or the new file.", v.Applied.UTC().Format("2006-01-02 15:04:05Z"), r.FromVersion)
+		if len(r.Suspended) > 0 {
+			text += " Not checked meanwhile: " + NameSuspended(r.Suspended) + "."
+		}
+		resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, &spexv1.BlindSpot{
+			Id: ledger.IDOf(c.Spec, Rollout), Kind: Rollout, Spec: c.Spec, SpecVersion: v.Number, State: Known, Group: groupSpecification,
+			Text: text, Since: Timestamp(v.Applied.UnixNano()),
+			Remedy: "Run 'spex spec rollout finish' once the old code has stopped, or 'spex spec rollout abort' once the new code has.",
+		})
+	}
+	if open > 0 {
+		resp.Summary.Headline += "; " + wording.Count(open, "rollout") + " open"
+	}
+}
+
+// NameSuspended lists the first of the rules and timeouts that a rollout suspends, and counts the others.
+func NameSuspended(all []string) string {
+	if len(all) <= maxSuspended {
+		return strings.Join(all, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(all[:maxSuspended], ", "), len(all)-maxSuspended)
+}
+
+// cameWithRollout reports whether an open rollout has brought a rule, which may have to wait for the new code.
+func (s Spec) cameWithRollout(r *typesv1.Rule) bool {
+	from := s.newest().Definition.GetRollout().GetFromVersion()
+	return from != 0 && !slices.ContainsFunc(s.Versions, func(v *Version) bool { return v.Number == from && HasRule(v.Definition, r) })
+}
+
+// adviseRollout says what to do about a deviation that is open or back although the newest version allows it.
+func (f Findings) adviseRollout(d *spexv1.DeviationInfo) {
+	allowed := d.Triage.GetByVersion() != 0 || f.Specs[d.Spec].newest().enables(d)
+	if !allowed || !unsettled(d) {
+		return
+	}
+	var exposed uint64
+	for _, b := range f.BlindSpots {
+		if b.Kind == Exposed && b.Spec == d.Spec {
+			exposed += b.Count
+		}
+	}
+	d.Advice = fmt.Sprintf("The newest version allows this, and the change could still accuse %s of older versions. "+
+		"'spex spec apply --rollout' allows both ways during a deployment.",
+		wording.Count(exposed, "running instance"))
+}
+
+// enables reports whether a version allows an action that another version has forbidden in its state. It disregards the target, which
+// is a guess if the step named none.
+func (v *Version) enables(d *spexv1.DeviationInfo) bool {
+	forItsAction := d.Reason == model.ReasonActionNotInSpec || d.Reason == model.ReasonActionNotEnabled
+	if !forItsAction || v.Number == 0 || v.Number == d.SpecVersion {
+		return false
+	}
+	if v.table == nil {
+		v.table = lookup.New(v.Definition)
+	}
+	return v.table.Enables(d.Transition.GetFrom(), d.Transition.GetAction())
+}
