@@ -31,7 +31,7 @@ func (s *judge) redate(p *specState, in *instance, c *statev1.Step) (changed boo
 	idleSince := in.history.at(in.latest()).idleSince()
 	changed = r.dateHistory()
 	if in.rules != nil {
-		changed = r.dateDeadlines(s.entry.now) || changed
+		changed = r.dateDeadlines(s.entry.now, s.entry.level) || changed
 	}
 	if in.history.at(in.latest()).idleSince() != idleSince {
 		s.beginIdle(p, in)
@@ -104,13 +104,14 @@ func (r laterReading) dateHistory() (changed bool) {
 }
 
 // dateDeadlines follows dateHistory, and reports whether the state of the rules has changed.
-func (r laterReading) dateDeadlines(now int64) (changed bool) {
+func (r laterReading) dateDeadlines(now int64, level uint32) (changed bool) {
 	p, in := r.spec, r.in
 	st := &rules.Step{
 		Seq: 1, Action: spec.Initialisation, To: in.state, Now: now, Arrived: now, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: p.gapBetween(p.definition.GetInitialState(), in.state).mayHave, Ahead: p.ahead(in.state).mayHave,
 		Unseen: &rules.Unseen{Graph: p.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.past},
 	}
+	st.Unseen.LeavesOpen = level >= feature.LeftOpen
 	if taken, stayed := r.sinceAdoption(); stayed {
 		changed = p.ruleSet.CompleteAdoption(in.rules, st, taken)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -128,6 +129,41 @@ func TestDeadlinesOfExistingRows(t *testing.T) {
 		w.find(statev1.Observation_MODE_SNAPSHOT, row)
 		w.wait(2 * time.Hour)
 		w.want("without stays: "+row, w.listed(), want)
+	}
+}
+
+// No capture can follow the sale, and no fetch the loss.
+func TestDeadlinesOfFinishedRows(t *testing.T) {
+	const (
+		payments    = "  - {action: authorise, in: [locked]}\n  - {action: capture, in: [locked]}\n"
+		captureSoon = "{name: r, action: authorise, expect: capture, per: [k], within: 1h}"
+		sellSoon    = "{name: r, action: authorise, expect: sell, within: 1h}"
+	)
+	for _, c := range [][3]string{
+		{captureSoon, "fetched authorise@-9h/x capture", "[-8h, its rows]"},
+		{captureSoon, "fetched authorise@/x capture", "[1h, its adoption]"},
+		{captureSoon, "fetched authorise@-9h/x authorise@-7h/y capture@-510m/x", "[-6h, its rows]"},
+		{captureSoon, "fetched authorise@-9h/x capture@-510m/x", "[]"},
+		{captureSoon, "fetched authorise capture", "[]"},
+		{captureSoon, "fetched authorise@-9h/x", "[unchecked]"},
+		{captureSoon, "fetched", "[unchecked]"},
+		{captureSoon, "fetched; fetched authorise@-9h/x capture", "[-8h, its rows]"},
+		{captureSoon, "fetched; fetched authorise capture", "[]"},
+		{sellSoon, "fetched authorise@-9h", "[]"},
+		{sellSoon, "fetched authorise@-9h sell@-510m", "[]"},
+		{sellSoon, "fetched authorise@-9h sell", "[unchecked]"},
+		{sellSoon, "fetched authorise@-5h sell@-9h", "[unchecked]"},
+		{fetchSoon, "lost sell@-9h", "[-8h, its rows]"},
+		{fetchSoon, "locked sell@-9h", "[unchecked]"},
+	} {
+		for level, want := range map[uint32]string{feature.LeftOpen - 1: "[]", feature.LeftOpen: c[2]} {
+			w := newTillsAt(t, level, payments+tillSold+withRules(c[0]))
+			for rows := range strings.SplitSeq(c[1], ";") {
+				w.find(statev1.Observation_MODE_SNAPSHOT, rows)
+			}
+			w.wait(2 * time.Hour)
+			w.want(fmt.Sprint(level, c), w.listed(), want)
+		}
 	}
 }
 

@@ -183,6 +183,12 @@ const (
 	CloseSteps = 11
 	// Misdated: a step that is dated before the beginning of its instance passes no other step.
 	Misdated = 11
+	// OldRequests: a request id is refused for its age only if the shard may have forgotten it.
+	OldRequests = 11
+	// LeftOpen: unseen steps can leave a deadline open, or in doubt, in a state after which no expected action can come.
+	LeftOpen = 11
+	// Processes: a step keeps the process that took it, and the version of its row.
+	Processes = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -84,6 +84,8 @@ type inquiry struct {
 	// own has the rows with the key. Of these, openers may have opened a deadline, and closers have an expected action.
 	own, openers, closers []*statev1.PastRow
 	ways                  []way
+	// rowsLack is set if the state proves a step that the rows lack.
+	rowsLack bool
 }
 
 // decide keeps, ends or opens the deadline. It returns why the rule is unchecked, or nil.
@@ -99,15 +101,41 @@ func (q *inquiry) decide() *cause {
 	if q.old != nil {
 		why = q.endOld(open)
 	}
-	awaited := slices.ContainsFunc(q.rule.Expect, q.Ahead)
+	awaited := slices.ContainsFunc(q.rule.Expect, q.Ahead) || q.Unseen.LeavesOpen && q.beyondState()
 	switch {
 	case !awaited && (q.from == "" || !open): // an old row that has finished waits for nothing
 	case open && (q.key != "" || len(q.rule.Per) == 0):
 		return cmp.Or(why, q.openNew(opener))
 	case open, !sure && someWay(q.ways, wayOpened):
 		return &cause{reason: unseen}
+	case q.Unseen.LeavesOpen && q.rowWaits(): // the rows and the graph disagree
+		return &cause{reason: unseen}
 	}
 	return why
+}
+
+// beyondState reports whether the rule is about more than changes of state, as that of a payment is for its order. An instance
+// can then have finished while the deadline is open.
+func (q *inquiry) beyondState() bool {
+	return slices.ContainsFunc(slices.Concat(q.rule.Actions, q.rule.Expect), func(action string) bool {
+		return Tells(q.Unseen.Past, action) || q.Unseen.Graph.mayStay(action)
+	})
+}
+
+// rowWaits reports whether a row has opened the deadline, and neither a row nor a step that has no rows is known to have met it.
+func (q *inquiry) rowWaits() bool {
+	if !q.rowsLack && everyWay(q.ways, wayMetUntold) {
+		return false
+	}
+	return slices.ContainsFunc(q.openers, func(row *statev1.PastRow) bool {
+		mayMeet := func(closer *statev1.PastRow) bool { return closer.EventTime == 0 || closer.EventTime >= row.EventTime }
+		return q.selected(row) && !slices.ContainsFunc(q.closers, mayMeet)
+	})
+}
+
+// selected reports whether the condition of the rule is known to hold for a row.
+func (q *inquiry) selected(row *statev1.PastRow) bool {
+	return q.rule.selectsBy(q.stepOf(row), ofStep) == truth(true)
 }
 
 func (q *inquiry) sortRows() {
@@ -138,7 +166,8 @@ func (q *inquiry) findWays() {
 		w.effects = q.effects(true)
 		q.ways = q.Unseen.Graph.ways(w)
 	}
-	if len(q.ways) == 0 && onGraph { // the state proves a step that the rows lack
+	q.rowsLack = len(q.ways) == 0 && onGraph
+	if q.rowsLack {
 		w.effects = q.effects(false)
 		q.ways = q.Unseen.Graph.ways(w)
 	}
@@ -215,8 +244,7 @@ func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 	if !someWay(ways, wayOpen) {
 		return nil, false, true
 	}
-	selected := func(row *statev1.PastRow) bool { return q.rule.selectsBy(q.stepOf(row), ofStep) == truth(true) }
-	if slices.ContainsFunc(q.openers, selected) {
+	if slices.ContainsFunc(q.openers, q.selected) {
 		ways = waysWith(ways, wayOpened)
 	}
 	ordered := len(q.closers) == 0 || timed(q.own)
@@ -229,7 +257,7 @@ func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 		}
 		ways = waysWith(ways, wayMet)
 	}
-	if i := slices.IndexFunc(unmet, selected); i >= 0 && ordered && !someWay(ways, wayMetUntold) {
+	if i := slices.IndexFunc(unmet, q.selected); i >= 0 && ordered && !someWay(ways, wayMetUntold) {
 		return unmet[i], true, true
 	}
 	allTold := !someWay(ways, wayOpenedUntold)

@@ -51,6 +51,11 @@ func (g *Graph) MayReturn(state string) bool {
 	return len(ways) == 0 || someWay(ways, wayMoved)
 }
 
+// mayStay reports whether an action keeps some state.
+func (g *Graph) mayStay(action string) bool {
+	return slices.ContainsFunc(g.byAction[action], func(i int) bool { return g.edges[i].From == g.edges[i].To })
+}
+
 // way is what a run of steps has done to the deadline of one rule and key.
 type way uint8
 
