@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -22,6 +23,7 @@ const (
 )
 
 // sendLate sends a call that has waited for so long that the cluster no longer knows its request id.
+// Below feature level 11, that holds for every call older than the request window.
 func sendLate(ctx context.Context, b asyncBackend, sc stepCall, after uint64, unknown error) (*spexv1.StepResponse, error) {
 	if sc.init != nil {
 		return lateInit(ctx, b, sc, unknown)
@@ -45,7 +47,7 @@ func namespaceOf(req stepRequest) ReadOption {
 func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, unknown error) (*spexv1.StepResponse, error) {
 	for {
 		req := proto.CloneOf(sc.step)
-		req.RequestId = uuid.NewSHA1(uuid.Nil, []byte(sc.step.RequestId)).String()
+		req.RequestId = oldids.SubstituteID(sc.step.RequestId)
 		if req.ExpectedSeq != 0 {
 			return b.sendStep(ctx, stepCall{step: req, wait: sc.wait})
 		}

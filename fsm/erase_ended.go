@@ -81,7 +81,7 @@ func (s *Shard) orphaned(rec *record, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
 	case rec.instance() != nil:
-		return incarnation != 0 && incarnation != rec.incarnation || s.findCauses(rec, st.cmd.GetAfter()).gone != ""
+		return incarnation != 0 && incarnation != rec.incarnation || s.findCauses(rec, st.cmd).gone != ""
 	case incarnation != 0, rec != nil && rec.incarnation != 0:
 		return true
 	}

@@ -26,6 +26,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		if rec != nil && !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
 			continue
 		}
+		s.noteErased(key, rec)
 		for _, st := range s.heldBy(key).all() {
 			s.accounts.countRemoved(st, ledger.Deleted)
 		}

@@ -159,7 +159,7 @@ type causes struct {
 // know what came before it. Such a step waits for the instance, and also for the missing requests that other
 // held steps wait for, since these requests may belong before the step.
 func (s *Shard) causesOf(rec *record, c *statev1.Step) causes {
-	found := s.findCauses(rec, c.GetAfter())
+	found := s.findCauses(rec, c)
 	if unsure(c) && rec != nil && rec.live != nil {
 		found.missing = append(found.missing, except(s.gaps(rec), c.GetRequestId())...)
 		if s.lacksBeginning(rec, c) {
@@ -184,7 +184,7 @@ func (s *Shard) gaps(rec *record) (missing []string) {
 		return nil
 	}
 	for _, st := range h.steps {
-		for _, id := range s.findCauses(rec, st.cmd.GetAfter()).missing {
+		for _, id := range s.findCauses(rec, st.cmd).missing {
 			if _, held := h.find(id); !held && !slices.Contains(missing, id) {
 				missing = append(missing, id)
 			}
@@ -195,8 +195,9 @@ func (s *Shard) gaps(rec *record) (missing []string) {
 
 // findCauses looks up the requests that a step names. A request that is so old that the shard may have
 // forgotten it counts as arrived.
-func (s *Shard) findCauses(rec *record, after []string) (c causes) {
-	for _, id := range after {
+func (s *Shard) findCauses(rec *record, step *statev1.Step) (c causes) {
+	key := KeyOf(step.GetKey())
+	for _, id := range step.GetAfter() {
 		w, live := &requests.Window{}, (*instance)(nil)
 		if rec != nil {
 			w, live = &rec.window, rec.live
@@ -212,9 +213,9 @@ func (s *Shard) findCauses(rec *record, after []string) (c causes) {
 		case live != nil && live.initRequest == id:
 			c.all, c.last = append(c.all, 1), max(c.last, 1)
 		case found && e.Effect == effectSkipped: // it has arrived, and belongs to no instance
-		case found, live == nil && s.forgotten(w, id):
+		case found, live == nil && s.forgotten(key, rec, id):
 			c.gone = id
-		case !s.forgotten(w, id):
+		case !s.forgotten(key, rec, id):
 			c.missing = append(c.missing, id)
 		}
 	}
@@ -325,7 +326,7 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 	}
 	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
 		ready := s.unhold(key, func(rec *record, st heldStep) bool {
-			return !unsure(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd.GetAfter()).missing) == 0
+			return !unsure(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
 		})
 		if len(ready) == 0 && len(ids) == 1 {
 			ready = s.unholdUnsure(key)
@@ -370,7 +371,7 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 	}
 	gaps, done := s.gaps(rec), false
 	return s.unhold(key, func(rec *record, st heldStep) bool {
-		first := !done && unsure(st.cmd) && len(except(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd.GetAfter()).missing) == 0
+		first := !done && unsure(st.cmd) && len(except(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
 		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
@@ -385,7 +386,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	s.answers.keep(s.unread) // the accounts still need the answer to the releasing request, also where no caller reads it
 	s.accounts.current = requestNotes{principal: st.principal}
 	rec := s.record(key)
-	c := s.findCauses(rec, st.cmd.GetAfter())
+	c := s.findCauses(rec, st.cmd)
 	live := rec != nil && rec.live != nil
 	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
 	switch incarnation := st.cmd.GetIncarnation(); {

@@ -57,8 +57,6 @@ func askOrder(a args, m *Shard) {
 		tellStory(a.s, m, a.key(1))
 	case "counts":
 		tellCounts(a.s, m, a.spec(1))
-	case "level":
-		a.s.level = uint32(a.parse(a.word(1)))
 	case "versions":
 		tellVersions(a.s, m, a.word(1))
 	default:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -159,11 +160,24 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 		}
 		return true
 	}
-	if timed && r.now/int64(time.Millisecond)-ms >= DedupeWindow.Milliseconds() {
-		r.expect(res, typesv1.Reason_REASON_OUTCOME_UNKNOWN)
-		return true
-	}
+	old := r.now/int64(time.Millisecond)-ms >= DedupeWindow.Milliseconds()
+	evicted = evicted || old && r.mayHaveDropped(id, ms)
 	return timed && evicted && ReasonOf(asErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
+}
+
+// mayHaveDropped reports whether a tombstone may be gone that had an id up to a second before a time, or later. That of another
+// identifier counts only if the id is too old to be listed.
+func (r *reference) mayHaveDropped(own *refIdent, ms int64) bool {
+	for _, id := range r.idents {
+		for _, req := range id.requests[:id.mayBeGone] {
+			other, timed := requests.TimeOf(req.id)
+			counts := id == own || r.now/int64(time.Millisecond)-ms >= oldids.GoneFor.Milliseconds()
+			if timed && counts && other+1000 >= ms {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func isDuplicate(res Result) bool {

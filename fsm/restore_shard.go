@@ -81,6 +81,9 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	}
 	completes := s.restore.loading && !loading
 	s.restore.set(next, s.now)
+	if completes && s.level >= feature.OldRequests {
+		s.assumeForgotten(min(next.GetTimeUnixNano(), maxTime))
+	}
 	if completes {
 		s.resume(res)
 		s.publishRestoredReports()

@@ -113,6 +113,10 @@ func (s *scenario) block(lines []string, path string, end int) string {
 			s.now = base.Add(a.duration(a.word(1)))
 			continue
 		}
+		if a.word(0) == "level" {
+			s.level = uint32(a.parse(a.word(1)))
+			continue
+		}
 		if cmd := s.command(a); cmd != nil {
 			entry = append(entry, cmd)
 		} else {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm/settings"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/oldids"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -67,6 +68,8 @@ type retention struct {
 	// tombstones. Before feature.ResetTime it only counts those that are within the window: the window has grown
 	// since, or there were too many tombstones.
 	forgotten int64
+	// gone says whose requests the shard has forgotten, from feature.OldRequests on.
+	gone oldids.Gone
 }
 
 // forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have

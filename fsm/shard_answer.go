@@ -69,7 +69,7 @@ func (s *Shard) seenBefore(rec *record, id string, kind requests.Kind, body requ
 		return reused(id), true
 	case ok:
 		return Result{Value: s.firstAnswer(rec, e, asked)}, true
-	case s.forgotten(&rec.window, id):
+	case s.forgotten(rec.key, rec, id):
 		return forgotten(id), true
 	}
 	return Result{}, false

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -179,6 +180,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(),
 		})
 		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
+		b.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		b.restore.set(h.GetRestore(), h.GetRestoredAt())
 		b.lineage = lineageOf(h)
 		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}

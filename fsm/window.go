@@ -24,17 +24,6 @@ const (
 	maxFastClock = 24 * time.Hour
 )
 
-// forgotten reports whether a request with this id, which the window does not hold, may have been applied and
-// then forgotten.
-func (s *Shard) forgotten(w *requests.Window, id string) bool {
-	ms, ok := requests.TimeOf(id)
-	if !ok {
-		return false
-	}
-	return w.MayHaveForgotten(id, ms) || s.retention.forgotten > 0 && ms <= s.retention.forgotten/int64(time.Millisecond) ||
-		s.now/int64(time.Millisecond)-ms >= s.retention.requestWindow().Milliseconds()
-}
-
 // idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
 // 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than maxFastClock allows for. The
 // shard must remember such ids until it refuses them for their age.

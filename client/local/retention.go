@@ -21,8 +21,8 @@ type Retention struct {
 	// lost steps. The third has instances that begin or end, and models that change their mode.
 	Reports uint64
 	// RequestWindow is how long the manager remembers request ids, and tombstones of
-	// deleted and pruned instances: 5 minutes to 30 days, by default 24 hours. The manager
-	// never applies an older request, which fails with ErrOutcomeUnknown. But if the id of
+	// deleted and pruned instances: 5 minutes to 30 days, by default 24 hours. An older request
+	// fails with ErrOutcomeUnknown if the manager may have applied and forgotten it. But if the id of
 	// the request carries no time, the manager cannot know its age, and treats it as new.
 	RequestWindow time.Duration
 	// Tombstones is how many tombstones the manager keeps within RequestWindow: 1,000 to

@@ -95,7 +95,7 @@ func TestOldVersionsRetire(t *testing.T) {
 	})
 }
 
-// TestRequestWindow: a request that is older than the window is never applied.
+// TestRequestWindow: a request that is older than the window is applied once, and refused when its tombstone is gone.
 func TestRequestWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -107,6 +107,10 @@ func TestRequestWindow(t *testing.T) {
 		time.Sleep(9 * time.Minute)
 		must(m.Transition(ctx, "p", "a", "s", client.WithRequestID(first)))(t)
 		time.Sleep(time.Minute)
+		must(m.Transition(ctx, "p", "a", "s", client.WithRequestID(second)))(t)
+		must(m.Delete(ctx, "p"))(t)
+		time.Sleep(10 * time.Minute)
+		must(m.Init(ctx, "point", "p"))(t)
 		if resp, err := m.Transition(ctx, "p", "a", "s", client.WithRequestID(second)); !errors.Is(err, client.ErrOutcomeUnknown) {
 			t.Fatalf("got %v, %v", resp, err)
 		}

@@ -242,7 +242,7 @@ func TestTheClocksComeBack(t *testing.T) {
 		}
 		clock.set(0)
 
-		_, err := cl.Init(testContext(t), "parcel", "refused", idOfNow())
+		_, err := cl.Init(testContext(t), "parcel", "gone", gone)
 		wantReason(t, err, typesv1.Reason_REASON_OUTCOME_UNKNOWN)
 		if !logIsAhead(c) {
 			t.Error("writes fail, and the status has no alarm")

@@ -844,6 +844,9 @@ type ShardHeader struct {
 	// The shard may have forgotten requests whose ids carry a time up to this one, unix
 	// nanoseconds, together with their tombstones.
 	ForgottenThrough int64 `protobuf:"varint,112,opt,name=forgotten_through,json=forgottenThrough,proto3" json:"forgotten_through,omitempty"`
+	// Whose requests those are; see oldids.Gone. From feature level 11 on.
+	GoneThrough int64    `protobuf:"varint,1100,opt,name=gone_through,json=goneThrough,proto3" json:"gone_through,omitempty"`
+	Gone        []uint64 `protobuf:"fixed64,1101,rep,packed,name=gone,proto3" json:"gone,omitempty"`
 	// The newest restore of a backup that the shard follows, and when it ended here, unix nanoseconds.
 	Restore    *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	RestoredAt int64    `protobuf:"varint,301,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
@@ -970,6 +973,20 @@ func (x *ShardHeader) GetForgottenThrough() int64 {
 		return x.ForgottenThrough
 	}
 	return 0
+}
+
+func (x *ShardHeader) GetGoneThrough() int64 {
+	if x != nil {
+		return x.GoneThrough
+	}
+	return 0
+}
+
+func (x *ShardHeader) GetGone() []uint64 {
+	if x != nil {
+		return x.Gone
+	}
+	return nil
 }
 
 func (x *ShardHeader) GetRestore() *Restore {
@@ -6152,7 +6169,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\breporter\x18\x0e \x01(\tR\breporter\x12\x16\n" +
 	"\x06detail\x18\x0f \x01(\tR\x06detail\x12+\n" +
 	"\x04runs\x18\x10 \x03(\v2\x17.spex.state.v1.RunCountR\x04runs\x12\x18\n" +
-	"\aawaited\x18\x11 \x03(\x06R\aawaited\"\xd6\x06\n" +
+	"\aawaited\x18\x11 \x03(\x06R\aawaited\"\x8f\a\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6168,7 +6185,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"tombstones\x18o \x01(\x04R\n" +
 	"tombstones\x12+\n" +
-	"\x11forgotten_through\x18p \x01(\x03R\x10forgottenThrough\x121\n" +
+	"\x11forgotten_through\x18p \x01(\x03R\x10forgottenThrough\x12\"\n" +
+	"\fgone_through\x18\xcc\b \x01(\x03R\vgoneThrough\x12\x13\n" +
+	"\x04gone\x18\xcd\b \x03(\x06R\x04gone\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x12 \n" +
 	"\vrestored_at\x18\xad\x02 \x01(\x03R\n" +
 	"restoredAt\x12&\n" +
