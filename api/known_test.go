@@ -89,7 +89,7 @@ func BenchmarkCheckKnownStep(b *testing.B) {
 func TestEveryTextOfAStepMustBeUTF8(t *testing.T) {
 	fields, texts := new(spexv1.TransitionRequest).ProtoReflect().Descriptor().Fields(), 0
 	for i := range fields.Len() {
-		r := &spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "t", Spec: "s", RequestId: "r"}
+		r := &spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "t", Spec: "s", RequestId: "r", EventTime: timestamppb.Now()}
 		if filled.Field(r, fields.Get(i), "x\xff"); r.Once != nil {
 			r.Position = &typesv1.Position{Source: "log"}
 		}

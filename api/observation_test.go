@@ -36,6 +36,9 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		if name := fields.Get(i).Name(); name == "sender" || name == "trace_id" || name == "transaction" {
 			continue // see TestProvenanceIsDroppedBelowItsLevel
 		}
+		if name := fields.Get(i).Name(); name == "version" || name == "process" {
+			continue // see TestVersionAndProcessNeedTheirLevel
+		}
 		filled.Field(r, fields.Get(i), "text")
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {

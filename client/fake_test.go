@@ -167,15 +167,16 @@ type fakeNode struct {
 	srv     *grpc.Server
 	stopped chan struct{}
 
-	mu     sync.Mutex // guards all below
-	script []fault
-	conns  []net.Conn
-	dials  int
-	thawed chan struct{} // set while the node is frozen, and closed when it continues
-	seen   []string      // request ids, in the order of arrival
-	inits  []*spexv1.InitInstanceRequest
-	steps  []*spexv1.TransitionRequest
-	token  []string // of the last Transition
+	mu      sync.Mutex // guards all below
+	script  []fault
+	conns   []net.Conn
+	dials   int
+	thawed  chan struct{} // set while the node is frozen, and closed when it continues
+	seen    []string      // request ids, in the order of arrival
+	inits   []*spexv1.InitInstanceRequest
+	steps   []*spexv1.TransitionRequest
+	token   []string // of the last Transition
+	process []string
 
 	applySpec  func(*spexv1.ApplySpecificationRequest) // each message of an upload
 	importPart func(*spexv1.ImportModelRequest)
@@ -323,6 +324,7 @@ func (n *fakeNode) InitInstance(_ context.Context, r *spexv1.InitInstanceRequest
 func (n *fakeNode) Transition(ctx context.Context, r *spexv1.TransitionRequest) (resp *spexv1.StepResponse, err error) {
 	n.mu.Lock()
 	n.steps, n.token = append(n.steps, r), metadata.ValueFromIncomingContext(ctx, "authorization")
+	n.process = metadata.ValueFromIncomingContext(ctx, "spex-process")
 	n.mu.Unlock()
 	err = n.handle(r.RequestId, func() { resp = n.cluster.apply(r.RequestId, r.Id, r.Action, r.ToState) })
 	return resp, err

@@ -119,6 +119,21 @@ func WithQuietUntil(t time.Time) StepOption {
 	return stepOption(func(c *stepCall) { c.step.QuietUntil = timestamppb.New(t) })
 }
 
+// WithVersion gives the step the version that it gave the row of its instance. Take the version while you hold the row, as with
+// UPDATE ... RETURNING. Spex orders the steps of an instance by their versions, whatever their times say. Versions may skip
+// numbers, and two steps with one version stay two steps. Without WithEventTime, the step gets the time of the call.
+//
+// It excludes WithPosition, and has no effect below feature level 11. A server of an earlier release refuses the step with
+// ErrFeatureLevel, and an asynchronous one waits.
+func WithVersion(version uint64) StepOption {
+	return stepOption(func(c *stepCall) {
+		c.step.Version = &version
+		if c.step.EventTime == nil {
+			WithEventTime(time.Now()).applyStep(c)
+		}
+	})
+}
+
 // WithData adds the values that rules read to the step, up to 16 fields and 1 KiB in all. Write a number like 59.90,
 // a time in RFC 3339, and a duration like 90s. The call copies the map. Data reaches histories, backups and
 // notifications: send no secrets.

@@ -92,6 +92,7 @@ func (p *pool) dial(address string) (*endpoint, error) {
 		// The client does its own retries: they keep the request id and change the node.
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
+		grpc.WithPerRPCCredentials(thisProcess),
 		grpc.WithStaticStreamWindowSize(flowWindow),
 		grpc.WithStaticConnWindowSize(flowWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -3,11 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"net/url"
 	"os"
 	"strings"
 
 	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -34,6 +36,20 @@ func SenderFromEnvironment() *Sender {
 		Replica: cmp.Or(attributes["service.instance.id"], attributes["k8s.pod.name"], attributes["host.name"]),
 	}
 }
+
+// thisProcess is random, since process ids repeat in containers.
+var thisProcess = processHeader{protocol.ProcessHeader: rand.Text()[:8]}
+
+// processHeader names the process in each call. It is a header, since earlier releases would refuse a field.
+type processHeader map[string]string
+
+// GetRequestMetadata implements credentials.PerRPCCredentials.
+func (h processHeader) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return h, nil
+}
+
+// RequireTransportSecurity implements credentials.PerRPCCredentials.
+func (processHeader) RequireTransportSecurity() bool { return false }
 
 // cleaned returns a copy of a sender that can be sent, or nil if it names nothing.
 func cleaned(s *Sender) *Sender { return provenance.Of(s, "", nil).Sender() }

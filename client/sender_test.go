@@ -59,3 +59,22 @@ func TestAnOlderServerGetsStepsWithoutSenders(t *testing.T) {
 		})
 	}
 }
+
+func TestAStepHasItsVersionAndItsProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newNet("a:1")
+		defer net.stop()
+		c := net.client(t, func(o *Options) { o.SeparateCalls = true }, "a:1")
+		defer c.Close()
+		if _, err := c.Transition(t.Context(), "x", "pay", "paid", WithVersion(7)); err != nil {
+			t.Fatal(err)
+		}
+		node := net.node("a:1")
+		if step := node.steps[0]; step.GetVersion() != 7 || step.EventTime == nil {
+			t.Errorf("got %v", step)
+		}
+		if len(node.process) != 1 || node.process[0] == "" {
+			t.Errorf("the header has %q", node.process)
+		}
+	})
+}

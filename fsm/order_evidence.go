@@ -43,7 +43,7 @@ const (
 	mixed
 	// arrivedLate: the step arrived after one that happened later, by the times or by better evidence.
 	arrivedLate
-	// hasVersion: the position of the request is in rare.
+	// hasVersion: the position or the version of the request is in rare.
 	hasVersion
 	// guessed: this first step was derived from a record that did not say that it begins the instance.
 	guessed
@@ -92,6 +92,9 @@ func mayMove(c *statev1.Step) bool {
 	return !fromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !alone(c)
 }
 
+// ownRow is the source of the steps to which a program has given a version.
+const ownRow = 1
+
 // evidenceOf returns the evidence of a request for a step at the time now.
 func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 	o := c.GetObservation()
@@ -118,7 +121,7 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 	}
 	ownCommit := commit != 0 && commit != req.eventTime
 	usual := !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now
-	if usual && c.GetDoubtMillis() == 0 {
+	if usual && c.GetDoubtMillis() == 0 && c.Version == nil {
 		return e
 	}
 	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived, DoubtMillis: c.GetDoubtMillis()}
@@ -127,6 +130,9 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 	}
 	if numbered {
 		e.rare.Major, e.rare.Minor = position.GetMajor(), position.GetMinor()
+	} else if c.Version != nil {
+		e.mark(hasVersion, true)
+		e.source, e.rare.Major = ownRow, c.GetVersion()
 	}
 	return e
 }
@@ -165,6 +171,7 @@ func (st *step) when(seq uint64, tolerance int64) timeline.Step {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
 		s.Doubt, s.Misdated = st.doubt(), r.Misdated
 		s.Versioned, s.Version = st.is(hasVersion), [2]uint64{r.Major, r.Minor}
+		s.OnlyByVersion = s.Versioned && !st.is(ofSource)
 	}
 	return s
 }

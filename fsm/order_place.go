@@ -208,8 +208,11 @@ func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, 
 		}
 		if !earlier || old.Follows(next, false) || st.waitedFor(req.id) {
 			r.lowest, r.notAfter, r.newest = lowest, max(r.notAfter, old.NotAfter), false
-		} else if st.is(newest) && !req.overtaken {
+		} else if st.is(newest) && !req.overtaken && !next.OnlyByVersion {
 			break
+		}
+		if next.OnlyByVersion && old.Follows(next, false) { // no tolerance explains a higher version
+			r.notAfter = maxTime
 		}
 		r.newest = r.newest && len(st.rare.GetMissingCauses()) == 0
 	}

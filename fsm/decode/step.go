@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"bytes"
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
@@ -45,6 +46,14 @@ func (n *names) of(raw []byte) (string, bool) {
 		*known = string(raw)
 	}
 	return *known, true
+}
+
+// ofStamp is Text for a provenance.Stamp. Without its last two fields, the transaction and the trace, many steps share it.
+func (n *names) ofStamp(raw []byte) (string, bool) {
+	if bytes.HasSuffix(raw, []byte{0, 0}) {
+		return n.of(raw)
+	}
+	return Text(raw)
 }
 
 func (m *stepMessages) decode(raw []byte, names *names) bool {
@@ -97,7 +106,9 @@ func (m *stepMessages) decodeStep(raw []byte, names *names) bool {
 		case 502<<3 | Number:
 			s.DoubtMillis = uint32(f.Value)
 		case 1000<<3 | text:
-			s.Stamp, ok = Text(f.Bytes)
+			s.Stamp, ok = names.ofStamp(f.Bytes)
+		case 1100<<3 | Number:
+			s.Version = new(f.Value)
 		case 600<<3 | text:
 			s.Observation, ok = &m.observation, m.decodeObservation(f.Bytes, names)
 		default:

@@ -72,6 +72,23 @@ func TestElixirExample(t *testing.T) {
 	}
 }
 
+func TestElixirGivesEvidenceOfOrder(t *testing.T) {
+	t.Parallel()
+	s, e := startElixir(t)
+	s.spex("spec", "apply", "../../docs/examples/order.yaml")
+	out := e.run("-r", "load.exs", "-e", `
+		{:ok, _} = SpexService.start_link(url: System.fetch_env!("SPEX_URL"))
+		:ok = Spex.init_instance(:order, 1)
+		early = DateTime.utc_now()
+		Spex.transition(1, :ship, :shipped, version: 9)
+		Spex.transition(1, :pay, :paid, version: 4)
+		Spex.transition(1, :checkout, :pending, time: early)
+		IO.inspect(Spex.transition(1, :deliver, :delivered, version: 10))`)
+	if out != ":ok\n" {
+		t.Errorf("got %s", out)
+	}
+}
+
 // TestElixirReadsConformance: a step that breaks a rule has the verdict of a correct one.
 func TestElixirReadsConformance(t *testing.T) {
 	t.Parallel()

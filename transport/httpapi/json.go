@@ -208,7 +208,7 @@ func callerOf(_ context.Context, r *http.Request) metadata.MD {
 	for _, line := range r.Header.Values("Baggage") {
 		md.Append("baggage", notPrintable.ReplaceAllStringFunc(strings.ReplaceAll(line, "\t", " "), url.PathEscape))
 	}
-	for _, name := range []string{protocol.ServiceHeader, protocol.ReleaseHeader, protocol.ReplicaHeader} {
+	for _, name := range []string{protocol.ServiceHeader, protocol.ReleaseHeader, protocol.ReplicaHeader, protocol.ProcessHeader} {
 		if value := r.Header.Get(name); value != "" {
 			md.Set(name, notPrintable.ReplaceAllStringFunc(value, url.PathEscape))
 		}

@@ -17,8 +17,14 @@ func firstHeader(ctx context.Context, name string) string {
 	return cmp.Or(metadata.ValueFromIncomingContext(ctx, name)...)
 }
 
-// senderOf returns the sender that the headers of a call name, or nil.
-func senderOf(ctx context.Context) *typesv1.Sender {
+// callSender is what the headers of a call say about the sender of its steps. Both fields are optional.
+type callSender struct {
+	names   *typesv1.Sender
+	process string
+}
+
+// senderOf returns the sender that the headers of a call name.
+func senderOf(ctx context.Context) callSender {
 	read := func(name string) string {
 		value := firstHeader(ctx, name)
 		if decoded, err := url.PathUnescape(value); err == nil {
@@ -27,23 +33,28 @@ func senderOf(ctx context.Context) *typesv1.Sender {
 		return provenance.Clean(value, provenance.MaxName)
 	}
 	service, release, replica := read(protocol.ServiceHeader), read(protocol.ReleaseHeader), read(protocol.ReplicaHeader)
-	if cmp.Or(service, release, replica) == "" {
-		return nil
+	sender := callSender{process: read(protocol.ProcessHeader)}
+	if cmp.Or(service, release, replica) != "" {
+		sender.names = &typesv1.Sender{Service: service, Release: release, Replica: replica}
 	}
-	return &typesv1.Sender{Service: service, Release: release, Replica: replica}
+	return sender
 }
 
-// addSender gives a sender to the steps of a request that name none. sender may be nil.
-func addSender(req any, sender *typesv1.Sender) {
-	if sender == nil {
+// addSender gives a sender to the steps of a request that name none.
+func addSender(req any, sender callSender) {
+	if sender == (callSender{}) {
 		return
 	}
 	switch r := req.(type) {
 	case *spexv1.InitInstanceRequest:
-		r.Sender = cmp.Or(r.Sender, sender)
+		r.Sender = cmp.Or(r.Sender, sender.names)
 	case *spexv1.TransitionRequest:
 		if r != nil {
-			r.Sender = cmp.Or(r.Sender, sender)
+			r.Sender = cmp.Or(r.Sender, sender.names)
+		}
+		placedByTime := r.GetEventTime() != nil && r.Position == nil && r.ExpectedSeq == 0
+		if placedByTime {
+			r.Process = cmp.Or(r.Process, sender.process)
 		}
 	case *spexv1.TransitionBatchRequest:
 		for _, step := range r.Transitions {

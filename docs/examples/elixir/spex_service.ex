@@ -38,6 +38,8 @@ defmodule SpexService do
     bases = for url <- String.split(Keyword.fetch!(opts, :url), ","), do: String.trim(url) <> "/v1/namespaces/" <> segment(namespace)
     # The counter has how often the workers have left a node.
     :persistent_term.put(__MODULE__, {Enum.shuffle(bases), :atomics.new(1, [])})
+    # The service tells the virtual machines of one host apart by this name.
+    :persistent_term.put({__MODULE__, :process}, String.to_charlist(Base.encode16(:crypto.strong_rand_bytes(4))))
     PartitionSupervisor.start_link(name: __MODULE__, partitions: partitions, child_spec: {Agent, fn -> nil end})
   end
 
@@ -50,9 +52,13 @@ defmodule SpexService do
   def init_instance_async(spec, id, meta \\ nil, initial_state \\ nil),
     do: later(id, init(spec, id, meta, initial_state))
 
-  def transition(id, action, state), do: in_turn(id, step(id, action, state))
-  def transition!(id, action, state), do: ok!(transition(id, action, state))
-  def transition_async(id, action, state), do: later(id, step(id, action, state))
+  @doc """
+  Reports a step. Two options give evidence of its order, if you take them while you hold the row of the instance:
+  `:version` is the version that the step gave the row, and `:time` is the `DateTime` at which it happened.
+  """
+  def transition(id, action, state, opts \\ []), do: in_turn(id, step(id, action, state, opts))
+  def transition!(id, action, state, opts \\ []), do: ok!(transition(id, action, state, opts))
+  def transition_async(id, action, state, opts \\ []), do: later(id, step(id, action, state, opts))
 
   @doc "Puts an instance into a state without any check, for tests. It replaces an instance with this identifier."
   def mock_instance!(spec, id, state, meta \\ nil) do
@@ -155,11 +161,11 @@ defmodule SpexService do
     end
   end
 
-  defp step(id, action, state) do
-    body = %{action: Terms.name!(action), to_state: Terms.name!(state)}
+  defp step(id, action, state, opts) do
+    body = Enum.into(opts, %{action: Terms.name!(action), to_state: Terms.name!(state)}, &evidence!/1)
 
     fn ->
-      body = Map.put(body, :event_time, now())
+      body = Map.put_new(body, :event_time, now())
 
       case find(id) do
         {:ok, stored} -> post(path(id) <> "/transitions", Map.put(body, :incarnation, stored["incarnation"]), id)
@@ -170,6 +176,11 @@ defmodule SpexService do
       end
     end
   end
+
+  @spec evidence!({atom(), term()}) :: {atom(), String.t()}
+  defp evidence!({:version, version}) when is_integer(version) and version >= 0, do: {:version, Integer.to_string(version)}
+  defp evidence!({:time, %DateTime{} = time}), do: {:event_time, DateTime.to_iso8601(time)}
+  defp evidence!(other), do: raise(ArgumentError, "#{inspect(other)} is no option: give :version a whole number from 0 on, or :time a DateTime")
 
   defp now, do: DateTime.to_iso8601(DateTime.utc_now())
 
@@ -332,6 +343,7 @@ defmodule SpexService do
     left = patience_ends - System.monotonic_time(:millisecond)
     # Each attempt has the time of its sending, so that the service can correct the event times of a wrong clock.
     headers = [{~c"spex-sent-at", String.to_charlist(now())} | elem(request, 1)]
+    headers = [{~c"spex-process", :persistent_term.get({__MODULE__, :process})} | headers]
     {turn, base} = current_node()
     attempt = request |> put_elem(0, String.to_charlist(base <> elem(request, 0))) |> put_elem(1, headers)
     # A silent node must leave time for the others.

@@ -27,7 +27,7 @@ func (m *Command) Of(r *spexv1.TransitionRequest, specs []string) *statev1.Comma
 		Key: &m.key, Action: r.GetAction(), ToState: r.GetToState(),
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
 		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()), DoubtMillis: r.GetDoubtMillis(),
-		Stamp: string(provenance.Of(r.GetSender(), r.GetTraceId(), r.GetTransaction())),
+		Stamp: string(provenance.OfProcess(r.GetSender(), r.GetProcess(), r.GetTraceId(), r.GetTransaction())), Version: r.Version,
 	}
 	if protocol.Observed(r) {
 		observe(&m.step, &m.observation, r)

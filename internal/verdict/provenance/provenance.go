@@ -21,24 +21,35 @@ const (
 // separator stands between the fields of a Stamp.
 const separator = "\x00"
 
+// beforeProcess stands between the replica and the process, if there is one.
+const beforeProcess = "\x01"
+
 // Stamp has the provenance of a step in one string, so that a step needs a single allocation for it. It is empty if nothing is known.
 // Logs and snapshots have this form: service, release, replica, changes, transaction and trace, with a zero byte between them.
-// The methods take any string.
+// From feature level 11 on, the byte 1 and a process may follow the replica. The methods take any string.
 type Stamp string
 
 // Fields has the values of a Stamp.
 type Fields struct {
 	Service, Release, Replica, Changes, Transaction, Trace string
+	// Process tells apart the processes of one replica. It is evidence of order, and is not shown.
+	Process string
 }
 
 // Of returns the stamp for the fields of a request.
 func Of(sender *typesv1.Sender, trace string, tx *typesv1.Transaction) Stamp {
-	if sender == nil && trace == "" && tx == nil {
+	return OfProcess(sender, "", trace, tx)
+}
+
+// OfProcess is Of for a request that may name its process.
+func OfProcess(sender *typesv1.Sender, process, trace string, tx *typesv1.Transaction) Stamp {
+	if sender == nil && tx == nil && cmp.Or(process, trace) == "" {
 		return ""
 	}
 	return Fields{
 		Service: Clean(sender.GetService(), MaxName), Release: Clean(sender.GetRelease(), MaxName), Replica: Clean(sender.GetReplica(), MaxName),
 		Changes: Clean(tx.GetChanges(), MaxChanges), Transaction: Clean(tx.GetId(), MaxName), Trace: Clean(trace, MaxName),
+		Process: Clean(process, MaxName),
 	}.stamp()
 }
 
@@ -46,7 +57,12 @@ func (f Fields) stamp() Stamp {
 	if f == (Fields{}) {
 		return ""
 	}
-	return Stamp(f.Service + separator + f.Release + separator + f.Replica + separator + f.Changes + separator + f.Transaction + separator + f.Trace)
+	var mark string
+	if f.Process != "" {
+		mark = beforeProcess
+	}
+	return Stamp(f.Service + separator + f.Release + separator + f.Replica + mark + f.Process + separator +
+		f.Changes + separator + f.Transaction + separator + f.Trace)
 }
 
 // Clean returns up to limit bytes of a text, as UTF-8 with a space in place of each control character.
@@ -85,6 +101,7 @@ func (s Stamp) Fields() (f Fields) {
 	f.Service, rest, _ = strings.Cut(rest, separator)
 	f.Release, rest, _ = strings.Cut(rest, separator)
 	f.Replica, rest, _ = strings.Cut(rest, separator)
+	f.Replica, f.Process, _ = strings.Cut(f.Replica, beforeProcess)
 	f.Changes, rest, _ = strings.Cut(rest, separator)
 	f.Transaction, f.Trace, _ = strings.Cut(rest, separator)
 	return f

@@ -19,7 +19,7 @@ func FuzzStamp(f *testing.F) {
 			t.Fatalf("%q is cleaned to %q", text, name)
 		}
 		s := Of(&typesv1.Sender{Service: "shop", Release: text, Replica: "r"}, text, nil).Or(Of(nil, "", &typesv1.Transaction{Id: "7", Changes: text}))
-		if want := (Fields{"shop", name, "r", Clean(text, MaxChanges), "7", name}); s.Fields() != want || s.Release().Name() != name {
+		if want := (Fields{"shop", name, "r", Clean(text, MaxChanges), "7", name, ""}); s.Fields() != want || s.Release().Name() != name {
 			t.Fatalf("got %q, want %q", s.Fields(), want)
 		}
 		if !strings.HasPrefix(text, string(Stamp(text).Release())) {

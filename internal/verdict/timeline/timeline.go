@@ -13,7 +13,9 @@ type Step struct {
 	// order of arrival.
 	Source    uint32
 	Versioned bool
-	Version   [2]uint64
+	// OnlyByVersion is set if several programs tell of the source. Their steps may share a version, and their arrival proves nothing.
+	OnlyByVersion bool
+	Version       [2]uint64
 	// Database is not 0 for a committed change, and Commit is the time of its commit.
 	Database uint16
 	Commit   int64
@@ -60,7 +62,7 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 	case s.Versioned && o.Versioned && s.Version != o.Version:
 		return slices.Compare(s.Version[:], o.Version[:]) > 0
 	}
-	return arrivedLater
+	return arrivedLater && !s.OnlyByVersion
 }
 
 // SameMoment reports whether two steps are changes of one transaction.

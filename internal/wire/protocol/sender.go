@@ -12,6 +12,7 @@ const (
 	ServiceHeader = "spex-service"
 	ReleaseHeader = "spex-release"
 	ReplicaHeader = "spex-replica"
+	ProcessHeader = "spex-process"
 )
 
 // traceparent is the form of that header in W3C Trace Context. Later versions may add fields.

@@ -1003,8 +1003,15 @@ type TransitionRequest struct {
 	Sender *v1.Sender `protobuf:"bytes,1000,opt,name=sender,proto3" json:"sender,omitempty"`
 	// The trace of the step, such as the 32 hexadecimal digits of W3C Trace Context. Spex keeps the first 128 bytes. If it is empty in a
 	// request with a single step, the header traceparent counts.
-	TraceId       string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
-	Transaction   *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
+	TraceId     string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	Transaction *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
+	// The version that the step gave the row of its instance. Steps with different versions happened in the order of these, whatever their
+	// times say. Unlike a position, it never makes a step a repetition: versions may arrive in any order, skip numbers, or be equal. It needs
+	// event_time, and excludes position. Below feature level 11, this field and the next have no effect, and earlier releases refuse them.
+	Version *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	// Tells apart the processes of one sender; Spex keeps the first 128 bytes. If it is empty, the header Spex-Process counts, which
+	// earlier releases ignore.
+	Process       string `protobuf:"bytes,1101,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1261,6 +1268,20 @@ func (x *TransitionRequest) GetTransaction() *v1.Transaction {
 		return x.Transaction
 	}
 	return nil
+}
+
+func (x *TransitionRequest) GetVersion() uint64 {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return 0
+}
+
+func (x *TransitionRequest) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
 }
 
 // HeldStep is a stored step that waits for the steps that it follows from.
@@ -11678,7 +11699,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe5\n" +
 	"\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
@@ -11717,13 +11738,17 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05links\x18\xee\x04 \x03(\tR\x05links\x12.\n" +
 	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
 	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
-	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x1a7\n" +
+	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x12\x1e\n" +
+	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01\x12\x19\n" +
+	"\aprocess\x18\xcd\b \x01(\tR\aprocess\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
+	"\n" +
+	"\b_version\"\xcd\x03\n" +
 	"\bHeldStep\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
@@ -13303,6 +13328,7 @@ func file_spex_v1_spex_proto_init() {
 	if File_spex_v1_spex_proto != nil {
 		return
 	}
+	file_spex_v1_spex_proto_msgTypes[3].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[10].OneofWrappers = []any{
 		(*TransitionResult_Response)(nil),
 		(*TransitionResult_Error)(nil),

@@ -10,6 +10,8 @@ from ._types import Headers
 
 MAX_CAUSES = 16
 
+_processes: dict[int, str] = {}
+
 
 def _pairs(text: str, separator: str) -> list[tuple[str, str]]:
     parts = (pair.partition("=") for pair in text.split(separator))
@@ -26,6 +28,12 @@ def sender_of(service: str | None, release: str | None, replica: str | None) -> 
     if not (service or release or replica):
         return {}
     return {"service": service, "release": release, "replica": replica or socket.gethostname()}
+
+
+def this_process() -> str:
+    """Return a name that only this process has, also after a fork. It is random: process ids repeat in containers."""
+    pid = os.getpid()
+    return _processes.get(pid) or _processes.setdefault(pid, os.urandom(4).hex())
 
 
 def trace_of(headers: Headers | None) -> str | None:

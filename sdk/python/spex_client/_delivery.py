@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any
 
+from ._context import this_process
 from ._queue import Entry, Queue
 from ._transport import Endpoints, Transport, error_of
 from ._types import SpexError, Verdict
@@ -173,6 +174,10 @@ class Delivery:
         batch: list[Entry] = []
         size = 0
         for entry in entries:
+            if batch and entry.segment is not batch[-1].segment and _process_of(entry) != _process_of(batch[-1]):
+                yield batch  # a request names one process
+                batch = []
+                size = 0
             if not entry.instance or entry.instance in blocked or entry not in self._queue.entries:
                 continue
             batch.append(entry)
@@ -191,7 +196,7 @@ class Delivery:
         field = b"dropped" if is_count else b"transitions"
         brief = b"false" if any(entry.verdict for entry in batch) else b"true"
         body = b'{"brief":%b,"%b":[%b]}' % (brief, field, b",".join(entry.line for entry in batch))
-        results = transport.request("/v1/transitions:batch", body, hurried).get("results")
+        results = transport.request("/v1/transitions:batch", body, hurried, _process_of(batch[0])).get("results")
         if results is None or len(results) != (0 if is_count else len(batch)):
             raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
         blocked: set[str] = set()
@@ -217,6 +222,10 @@ class Delivery:
                     self._queue.drop(entry, "Spex has refused an earlier step")
             self._changed.notify_all()
         return blocked
+
+
+def _process_of(entry: Entry) -> str:
+    return entry.segment.process if entry.segment else this_process()
 
 
 def _as_spex_error(error: Exception) -> SpexError:

@@ -30,6 +30,14 @@ def text(value: object) -> str:
     return str(value)
 
 
+def _version(value: object) -> str:
+    """Return a version as text. Spex would refuse the whole batch for a malformed one."""
+    number = int(text(value))
+    if not 0 <= number < 1 << 64:
+        raise ValueError(f"the version {number} is negative or has more than 64 bits")
+    return str(number)
+
+
 _to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False, allow_nan=False, default=text).encode
 
 
@@ -46,6 +54,8 @@ def encode(step: dict[str, Any], options: Mapping[str, Any]) -> bytes:
                 step["to_state"] = text(value)
             case "time":
                 step["event_time"] = text(value)
+            case "version":
+                step["version"] = _version(value)
             case "adopt":
                 step.update(adopt=True, spec=value)
             case "after":

@@ -9,6 +9,7 @@ from io import FileIO
 from pathlib import Path
 
 from ._clock import timestamp, uuid7
+from ._context import this_process
 
 WRITTEN_FOR = 1.0
 ABANDONED_AFTER = 5.0
@@ -22,6 +23,7 @@ class Segment:
     path: Path
     size: int
     deletable: bool  # False if another process may still append to it
+    process: str  # the one that wrote it
     holds: int = 1
 
 
@@ -49,7 +51,7 @@ class Spool:
             raise OSError("its files are too large")
         if self._writer is None:
             until = time.time() + WRITTEN_FOR
-            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}.steps"
+            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}-{this_process()}.steps"
             file = FileIO(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600))
             self._writer = _Writer(until, file, self._hold(path, 0, deletable=True))
         writer = self._writer
@@ -110,4 +112,4 @@ class Spool:
     def _hold(self, path: Path, size: int, deletable: bool) -> Segment:
         self._held.add(path.name)
         self._room -= size
-        return Segment(path, size, deletable)
+        return Segment(path, size, deletable, re.sub("[^0-9a-f]", "", path.stem[-8:]))

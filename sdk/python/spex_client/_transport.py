@@ -65,7 +65,7 @@ class Transport:
                     raise
         return self.request(path)
 
-    def request(self, path: str, body: bytes | None = None, hurried: bool = False) -> dict[str, Any]:
+    def request(self, path: str, body: bytes | None = None, hurried: bool = False, process: str = "") -> dict[str, Any]:
         """Make one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second."""
         patience = 1 if hurried else TIMEOUT - 1
         node = self.node
@@ -78,7 +78,7 @@ class Transport:
                 self._connection = HTTPSConnection(url.netloc, timeout=TIMEOUT, context=self._endpoints.tls)
             elif self._connection is None:
                 self._connection = HTTPConnection(url.netloc, timeout=TIMEOUT)
-            self._connection.request("POST" if body else "GET", url.path + path, body, self._headers(patience))
+            self._connection.request("POST" if body else "GET", url.path + path, body, self._headers(patience, process))
             response = self._connection.getresponse()
             content = response.read()
             if not content.startswith(b"{"):
@@ -93,10 +93,11 @@ class Transport:
         self.node = node + 1
         raise error
 
-    def _headers(self, patience: int) -> dict[str, str]:
+    def _headers(self, patience: int, process: str) -> dict[str, str]:
         headers = {
             "Content-Type": "application/json",
             "Spex-Sent-At": timestamp(),
+            "Spex-Process": process,
             "Grpc-Timeout": f"{patience}S",  # so that the results of healthy shards arrive in time
         }
         token = self._endpoints.token()

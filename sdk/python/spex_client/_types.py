@@ -42,6 +42,8 @@ class StepOptions(EventOptions, total=False):
 
     data: Mapping[str, object]
     """The values that rules read. Spex keeps their text, and None is no value."""
+    version: int
+    """The version that the step gave the row of its instance. It orders steps, whatever their times say."""
     after: Sequence[str]
     """The request ids of the steps that this step follows from."""
     adopt: str

@@ -1,14 +1,19 @@
 """Runs under spex dev with docs/examples/order.yaml. What all clients share is in test/e2e/clients_test.go."""
 
 import asyncio
+import json
 import multiprocessing
+import os
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID, uuid4
 
 from spex_client import Spex, SpexError
+from spex_client._context import this_process
+from spex_client._transport import Transport
 
 
 class ClientTest(unittest.TestCase):
@@ -46,6 +51,40 @@ class ClientTest(unittest.TestCase):
         for child in children:
             child.join()
         self.assertEqual({self.pay(id) for id in [waiting, *ids]}, {"ok"})
+
+    def test_versions_order_steps_and_hide_none(self) -> None:
+        id = self.checkout(uuid4())
+        self.spex.step(id, "ship", version=7)
+        self.spex.step(id, "pay", version=0)
+        self.spex.verify(id)
+        self.assertEqual(self.spex.check(id, "deliver", version=7, timeout=60).state, "delivered")
+        self.spex.step(id, "deliver", version=-1)
+        self.assertEqual(self.spex.stats.dropped, 1)
+
+    def test_steps_keep_their_process_after_a_fork_and_in_the_directory(self) -> None:
+        sent: list[tuple[str, str]] = []
+
+        def record(_path: str, body: bytes, _hurried: bool, process: str) -> dict[str, Any]:
+            steps = json.loads(body)["transitions"]
+            sent.extend((step["action"], process) for step in steps)
+            return {"results": [{} for _ in steps]}
+
+        def leave(directory: str) -> None:
+            with patch.object(Transport, "request", side_effect=OSError):
+                Spex(directory=directory).step("a", "child")
+                os._exit(0)
+
+        own = this_process()
+        with tempfile.TemporaryDirectory() as directory:
+            for _ in range(2):
+                child = multiprocessing.get_context("fork").Process(target=leave, args=[directory])
+                child.start()
+                child.join()
+            with patch.object(Transport, "request", side_effect=record), Spex(directory=directory) as spex:
+                spex.step("a", "parent")
+                self.assertTrue(spex.flush(60))
+        self.assertIn(("parent", own), sent)
+        self.assertEqual(len({process for _, process in sent}), 3)
 
     def test_no_argument_raises(self) -> None:
         untyped: Any = self.spex

@@ -144,6 +144,7 @@ export class Spex {
         action: what.action,
         to_state: options.state,
         event_time: options.time?.toISOString() ?? timestamp(),
+        version: versionOf(options.version),
         after: begins ? undefined : after,
         data: options.data && texts(options.data),
         meta: options.meta && texts(options.meta),
@@ -180,6 +181,14 @@ export class Spex {
     this.#warnedAt.set(error.reason, now());
     console.warn(`spex: ${error.message}`);
   };
+}
+
+/** Returns a version as text. Spex would refuse the whole batch for a malformed one. */
+function versionOf(version: StepOptions["version"]): string | undefined {
+  if (version === undefined || version === null) return undefined;
+  const isValid = /^\d+$/.test(String(version)) && BigInt(version) < 2n ** 64n;
+  if (!isValid) throw new RangeError(`the version ${version} is no whole number from 0 on with up to 64 bits`);
+  return String(BigInt(version));
 }
 
 function texts(values: Values): Record<string, string> {

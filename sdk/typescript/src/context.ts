@@ -1,4 +1,5 @@
 // Where a step comes from: its sender, its trace and its causes.
+import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { unescape as decode, escape as encode } from "node:querystring";
 import type { Options, StepOptions } from "./types.js";
@@ -68,3 +69,6 @@ export function withCause(baggage: string, namespace: string, id: string, reques
   const member = encode(causes.map((cause) => cause.join("=")).join("&"));
   return [...baggage.split(",").filter((other) => !/^\s*(spex\s*=|$)/.test(other)), `spex=${member}`].join(",");
 }
+
+/** A name that only this process has. It is random: process ids repeat in containers. */
+export const THIS_PROCESS = randomBytes(4).toString("hex");

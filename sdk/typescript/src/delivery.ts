@@ -1,5 +1,6 @@
 import { performance } from "node:perf_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
+import { THIS_PROCESS } from "./context.js";
 import type { Entry, Queue } from "./queue.js";
 import { errorOf, type Lane, type Transport } from "./transport.js";
 import { SpexError, type Verdict } from "./types.js";
@@ -160,6 +161,11 @@ export class Delivery {
     let batch: Entry[] = [];
     let bytes = 0;
     for (const entry of entries) {
+      if (batch.length > 0 && writerOf(entry) !== writerOf(batch[0])) {
+        yield batch; // a request names one process
+        batch = [];
+        bytes = 0;
+      }
       if (!entry.instance || blocked.has(entry.instance) || !this.queue.entries.has(entry)) continue;
       batch.push(entry);
       bytes += entry.bytes;
@@ -176,7 +182,8 @@ export class Delivery {
     const field = batch[0]?.instance ? "transitions" : "dropped";
     const brief = !batch.some((entry) => entry.settle);
     const body = `{"brief":${brief},"${field}":[${batch.map((entry) => entry.line).join(",")}]}`;
-    const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, hurried);
+    const writer = writerOf(batch[0]);
+    const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, hurried, writer);
     if (results?.length !== (field === "dropped" ? 0 : batch.length)) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }
@@ -222,4 +229,8 @@ function verdictOf({ conformance, explanation, state, revisable, effect, uncheck
     revisable,
     uncheckedRules: unchecked_rules,
   };
+}
+
+function writerOf(entry?: Entry): string {
+  return entry?.segment?.writer ?? THIS_PROCESS;
 }

@@ -1,6 +1,7 @@
 import * as fs from "node:fs";
 import { join, resolve } from "node:path";
 import { now, timestamp, uuid7 } from "./clock.js";
+import { THIS_PROCESS } from "./context.js";
 
 const WRITTEN_FOR_MS = 1000;
 const ABANDONED_AFTER_MS = 5000;
@@ -9,6 +10,8 @@ const MAX_LINES = 500;
 /** A file that is deleted once nothing holds it. Each waiting line holds it, and so does its writer. */
 export interface Segment {
   path: string;
+  /** The process that wrote it. */
+  writer: string;
   holds: number;
   bytes: number;
   /** False if another process may still append to it. */
@@ -36,7 +39,7 @@ export class Spool {
     this.sealIfDue();
     if (this.#bytes > this.maxBytes) throw new Error("its files are too large");
     if (!this.#open) {
-      const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}.steps`);
+      const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}-${THIS_PROCESS}.steps`);
       const until = now() + WRITTEN_FOR_MS;
       this.#open = { fd: fs.openSync(path, "ax", 0o600), segment: this.#hold(path, 0, true), until, lines: 0 };
     }
@@ -100,6 +103,7 @@ export class Spool {
   #hold(path: string, bytes: number, deletable: boolean): Segment {
     this.#held.add(path);
     this.#bytes += bytes;
-    return { path, holds: 1, bytes, deletable };
+    const writer = /([0-9a-f]{8})\.steps$/.exec(path)?.[1] ?? "";
+    return { path, writer, holds: 1, bytes, deletable };
   }
 }

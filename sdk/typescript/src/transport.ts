@@ -62,13 +62,13 @@ export class Transport {
 
   /**
    * Makes one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second.
-   * It rejects only with a SpexError.
+   * `writer` is the process that took the steps. It rejects only with a SpexError.
    */
-  async request<T>(lane: Lane, path: string, body?: string, hurried = false): Promise<T> {
+  async request<T>(lane: Lane, path: string, body?: string, hurried = false, writer = ""): Promise<T> {
     const { node } = lane;
     const url = this.#urls[node % this.#urls.length];
     try {
-      const response = await this.#send(url + path, hurried ? 1000 : TIMEOUT_MS - 1000, body);
+      const response = await this.#send(url + path, hurried ? 1000 : TIMEOUT_MS - 1000, writer, body);
       const content = await text(response);
       if (response.statusCode === 200) return JSON.parse(content);
       if (!content.startsWith("{")) throw new Error(`status ${response.statusCode}`);
@@ -80,10 +80,11 @@ export class Transport {
     }
   }
 
-  #send(url: string, patienceMs: number, body?: string): Promise<http.IncomingMessage> {
+  #send(url: string, patienceMs: number, writer: string, body?: string): Promise<http.IncomingMessage> {
     const headers: http.OutgoingHttpHeaders = {
       "Content-Type": "application/json",
       "Spex-Sent-At": timestamp(),
+      "Spex-Process": writer,
       "Grpc-Timeout": `${patienceMs}m`, // so that the results of healthy shards arrive in time
     };
     const token = this.#token();

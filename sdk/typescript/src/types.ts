@@ -51,6 +51,8 @@ export interface BeginOptions extends EventOptions {
 export interface StepOptions extends EventOptions {
   /** The values that rules read. */
   data?: Values;
+  /** The version that the step gave the row of its instance. It orders steps, whatever their times say. */
+  version?: number | bigint | string;
   /** The request ids of the steps that this step follows from. */
   after?: readonly string[];
   /** The specification with which Spex adopts the instance, if it began before you reported steps. */

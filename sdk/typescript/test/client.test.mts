@@ -1,10 +1,14 @@
 // Runs under spex dev with docs/examples/order.yaml. What all clients share is in test/e2e/clients_test.go.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { createRequire } from "node:module";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Spex } from "@spexio/client";
 
@@ -43,4 +47,35 @@ test("malformed headers cost no step", async () => {
     const headers = new Headers({ baggage: `,=,spex=${id}=${cause}`, traceparent: cause });
     assert.equal((await spex.check(id, "checkout", { headers })).state, "pending");
   }
+});
+
+test("versions order steps and hide none", async () => {
+  const spex = new Spex({ directory: "", onError: () => {} });
+  const id = randomUUID();
+  spex.begin("order", id);
+  spex.step(id, "checkout");
+  spex.step(id, "ship", { version: 7n });
+  spex.step(id, "pay", { version: 0 });
+  await spex.verify(id);
+  assert.equal((await spex.check(id, "deliver", { version: "7", timeoutMs: 60_000 })).state, "delivered");
+  spex.step(id, "deliver", { version: 1.5 });
+  assert.equal(spex.stats.dropped, 1);
+});
+
+test("a step from the directory keeps its process", async (t) => {
+  const processes = new Map<string, unknown>();
+  const server = createServer(async (request, response) => {
+    const { transitions } = (await json(request)) as { transitions: { action: string }[] };
+    for (const { action } of transitions) processes.set(action, request.headers["spex-process"]);
+    response.end(JSON.stringify({ results: transitions.map(() => ({})) }));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  const directory = mkdtempSync(join(tmpdir(), "spex-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, "1-2-0123abcd.steps"), '{"namespace":"default","id":"a","action":"left"}\n');
+  const spex = new Spex({ directory, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  spex.step("a", "own");
+  assert.ok(await spex.close(60_000));
+  assert.equal(processes.get("left"), "0123abcd");
+  assert.match(String(processes.get("own")), /^(?!0123abcd)[0-9a-f]{8}$/);
 });

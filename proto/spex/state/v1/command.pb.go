@@ -2702,7 +2702,9 @@ type Step struct {
 	// Unset for a step that has an action and none of the fields of an Observation.
 	Observation *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
 	// As provenance.Stamp encodes it. From feature level 10 on.
-	Stamp         string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp string `protobuf:"bytes,1000,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// See spex.v1.TransitionRequest. From feature level 11 on.
+	Version       *uint64 `protobuf:"varint,1100,opt,name=version,proto3,oneof" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2847,6 +2849,13 @@ func (x *Step) GetStamp() string {
 		return x.Stamp
 	}
 	return ""
+}
+
+func (x *Step) GetVersion() uint64 {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return 0
 }
 
 // Observation has what a step says that was read from a running system; see spex.v1.TransitionRequest.
@@ -7549,7 +7558,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x04\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -7570,7 +7579,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"quietUntil\x12\"\n" +
 	"\fdoubt_millis\x18\xf6\x03 \x01(\rR\vdoubtMillis\x12=\n" +
 	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xb9\x05\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x12\x1e\n" +
+	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
+	"\n" +
+	"\b_version\"\xb9\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -8294,6 +8306,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
+	file_spex_state_v1_command_proto_msgTypes[19].OneofWrappers = []any{}
 	file_spex_state_v1_command_proto_msgTypes[46].OneofWrappers = []any{}
 	file_spex_state_v1_command_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}

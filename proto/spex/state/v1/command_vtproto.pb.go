@@ -97,6 +97,13 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Version != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.Version))
+		i--
+		dAtA[i] = 0x44
+		i--
+		dAtA[i] = 0xe0
+	}
 	if len(m.Stamp) > 0 {
 		i -= len(m.Stamp)
 		copy(dAtA[i:], m.Stamp)
@@ -723,6 +730,9 @@ func (m *Step) SizeVT() (n int) {
 	l = len(m.Stamp)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Version != nil {
+		n += 2 + protohelpers.SizeOfVarint(uint64(*m.Version))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1485,6 +1495,26 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Stamp = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 1100:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Version", wireType)
+			}
+			var v uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Version = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
