@@ -202,7 +202,9 @@ func (a *accountant) countRemoved(st heldStep, outcome ledger.Outcome) {
 }
 
 // mayComeAgain reports whether a step with an outcome can still be judged if its reporter sends it again.
-func mayComeAgain(o ledger.Outcome) bool { return o.IsRefusal() || o == ledger.NeverBegun }
+func mayComeAgain(o ledger.Outcome) bool {
+	return o.IsRefusal() || o == ledger.NeverBegun || o == ledger.BeginningLost
+}
 
 // eventHash stands for the event that a step tells of. It leaves out what a reporter may change to have a refused step taken, such
 // as the request id.

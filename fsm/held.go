@@ -420,7 +420,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	}
 	marks := marker{s}
 	if marks.lostBeginning(rec, st) {
-		s.accounts.count(st.cmd, ledger.NeverBegun)
+		s.accounts.count(st.cmd, ledger.BeginningLost)
 	} else {
 		s.lose(rec, key, st, reason)
 		s.accounts.count(st.cmd, ledger.LostStep)

@@ -18,6 +18,7 @@ func TestCloseStepsProveNoOrder(t *testing.T) {
 		{"whole seconds", "rental", "begin; close t=10s by=b; pay t=10.9s by=a", "(order)", ""},
 		{"the next second", "rental", "begin; close t=10s by=b; pay t=11s by=a", "close pay", ""},
 		{"one process", "rental", "begin; close t=10.1s by=a; pay t=10.102s by=a", "close pay", ""},
+		{"one host", "rental", "begin; close t=10.1s by=a pid=1; pay t=10.102s by=a pid=2", "(order)", ""},
 		{"a cause", "rental", "begin; close id=1 t=10.1s by=b; pay id=2 after=1 t=10.102s by=a", "close pay", ""},
 		{"versions", "rental", "begin; close version=row/1 t=10.1s by=b; pay version=row/2 t=10.102s by=a", "close pay", ""},
 		{"wrong in both orders", "rental", "begin; pay t=10.1s by=b; pay t=10.102s by=a", "pay", ""},

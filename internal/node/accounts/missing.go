@@ -35,7 +35,7 @@ func MarkOfRefused(namespace string, r *spexv1.TransitionRequest, why typesv1.Re
 	noStep := r.GetSnapshot() || r.GetResync() || r.GetForget()
 	step := &statev1.Step{
 		Action: r.GetAction(), RequestId: r.GetRequestId(), Incarnation: r.GetIncarnation(), DoubtMillis: r.GetDoubtMillis(),
-		Specs: specs, Stamp: string(provenance.Of(r.GetSender(), "", nil)),
+		Specs: specs, Stamp: string(provenance.OfProcess(r.GetSender(), r.GetProcess(), "", nil)),
 	}
 	if r.GetBegins() {
 		step.Action = spec.Initialisation

@@ -40,6 +40,8 @@ const (
 	ShardLost
 	// LacksStep counts the instances with a finding that a missing step could explain, so no account has it.
 	LacksStep
+	// BeginningLost is for a held step whose instance is unknown, since its beginning is missing.
+	BeginningLost
 )
 
 // A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
@@ -72,7 +74,7 @@ var outcomeNames = map[Outcome]string{
 	OrderUnknown: "order_unknown", TooLate: "too_late", DataDiffers: "data_differs", Held: "held", LostStep: "lost", NoEarlierState: "no_earlier_state", Gap: "gap",
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
-	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step",
+	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

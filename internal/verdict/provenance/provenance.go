@@ -119,7 +119,8 @@ func (s Stamp) Sender() *typesv1.Sender {
 // SameProcess reports whether nothing tells the senders of two steps apart.
 func (s Stamp) SameProcess(other Stamp) bool {
 	f, o := s.Fields(), other.Fields()
-	return f.Service == o.Service && f.Replica == o.Replica
+	forked := f.Process != "" && o.Process != "" && f.Process != o.Process
+	return f.Service == o.Service && f.Replica == o.Replica && !forked
 }
 
 // Transaction returns nil if the stamp names no transaction.

@@ -47,6 +47,7 @@ const (
 	Dropped        = "dropped"
 	OrderUnknown   = "order_unknown"
 	LacksStep      = "lacks_step"
+	BeginningLost  = "beginning_lost"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
 )

@@ -79,6 +79,7 @@ var droppedTexts = map[string]string{
 	MaybeErased:   "Ingest has dropped %s that may be of erased instances.",
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",
+	BeginningLost: "Spex has not checked %s of unknown instances, whose beginnings were refused or dropped, or may have been lost in a restore.",
 	Unaccounted:   "Spex cannot say what became of %s.",
 }
 

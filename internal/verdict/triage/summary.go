@@ -197,6 +197,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "instance") + " with steps in an unknown order"
 		case LacksStep:
 			clause = wording.Count(count, "instance") + " with a missing step"
+		case BeginningLost:
+			clause = wording.Count(count, "step") + " without a beginning"
 		case Restored:
 			clause = wording.Count(count, "instance") + " under way at a restore"
 		case Unsettled:
