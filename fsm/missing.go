@@ -90,7 +90,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	}
 	p := m.spec(in.spec)
 	missing := p.missingStep(in, c, reason, arrived)
-	if in.missing.Find(missing.Request, missing.Event) >= 0 {
+	if in.missing.Find(missing) >= 0 {
 		return
 	}
 	draft := *in
@@ -124,7 +124,7 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := newMissingStep(c, reason, arrived)
-	if rec.incarnation|c.GetIncarnation() != 0 || len(rec.unborn) == lack.MaxSteps || rec.unborn.Find(missing.Request, missing.Event) >= 0 {
+	if rec.incarnation|c.GetIncarnation() != 0 || len(rec.unborn) == lack.MaxSteps || rec.unborn.Find(missing) >= 0 {
 		return
 	}
 	for _, name := range scopeOf(c) {
@@ -203,19 +203,17 @@ func (m marker) markRestored(rec *record) {
 	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
 }
 
-// hashesOf returns the hashes by which a mark recognises its step.
-func hashesOf(c *statev1.Step) (request, event uint64) {
-	what := cmp.Or(c.GetAction(), c.GetToState())
-	if c.GetRequestId() != "" {
-		request = requests.HashOf(requests.Step, what, c.GetRequestId())
-	}
-	return request, requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
-}
-
 // newMissingStep returns the mark for a step, as far as the step alone tells.
 func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
 	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
-	m.Request, m.Event = hashesOf(c)
+	what := cmp.Or(c.GetAction(), c.GetToState())
+	m.Event = requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
+	if c.GetRequestId() != "" {
+		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
+	}
+	if f := givenBy(c).stamp.Fields(); f.Replica != "" {
+		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
+	}
 	if c.GetAction() != "" {
 		m.Actions = []string{strings.Clone(c.GetAction())}
 	}
@@ -235,9 +233,10 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 	if c.GetAction() == "" && c.GetToState() != "" {
 		m.Actions = p.actionsInto(c.GetToState())
 	}
-	switch {
-	case m.EventTime == 0 && p.ruleSet.Counts(c.GetAction()): // the next refund need not be this one
+	if m.EventTime == 0 && p.ruleSet.Counts(c.GetAction()) { // the next refund need not be this one
 		m.Event = 0
+	}
+	switch {
 	case m.EventTime == 0:
 	case p.definition.GetArrivalOrder(), p.beforeBeginning(in, m.Until):
 		m.EventTime, m.From, m.Until = 0, arrived, arrived
@@ -276,7 +275,7 @@ func (p *specState) actionsInto(state string) (actions []string) {
 // cannot be judged again.
 func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	in := rec.live
-	i := in.missing.Find(hashesOf(c))
+	i := in.missing.Find(newMissingStep(c, "", req.arrived))
 	if i < 0 {
 		return res, false
 	}

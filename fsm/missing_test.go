@@ -47,6 +47,7 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"it comes after its deadline", "rental", "begin; pay t=10s missing=refused; wait; pay t=10s; wait", "", ""},
 		{"it comes and explains nothing", "rental", "begin; charge t=10s missing=refused; credit n=5 t=20s; charge n=1 t=10s", "covered", ""},
 		{"it comes without a place", "rental", "begin; pay missing=refused; close; pay", excused, ""},
+		{"another process has the same time", "rental", "begin; pay t=10s by=a missing=refused; pay t=10s by=b", marked, ""},
 		{"it comes twice", "rental", "begin; pay missing=refused; close; pay; pay", "pay " + excused, ""},
 		{"it overtakes the news", "rental", "begin; pay id=1 t=10s; pay id=1 t=10s missing=dropped", "", ""},
 

@@ -43,6 +43,7 @@ func TestAnOrdinaryWeekAccusesNobody(t *testing.T) {
 	w.pass(20)
 	w.down = true
 	w.pass(9)
+	w.awaitDeadlines()
 	w.down = false
 	w.pass(15)
 	w.deploy(weekCode{"pay", "pack", "label", "ship", "deliver"}, "abort")
@@ -125,7 +126,11 @@ func (w *week) deploy(code weekCode, end string) {
 	w.says("spec rollout "+end+" order", cli.ExitOK)
 }
 
+// awaitDeadlines lets the timers catch up with the time that the clock has skipped. A gate waits for them.
+func (w *week) awaitDeadlines() { w.sh.mustRun(w.T, cli.ExitNo, "deviations", "--fail-on-deviation") }
+
 func (w *week) loseTheCluster() {
+	w.awaitDeadlines()
 	w.backedUp = w.clock.now()
 	w.says("backup create backups", cli.ExitOK)
 	w.pass(2)
@@ -186,6 +191,9 @@ func (w *week) judge() {
 			group.Accused++
 		case i.LacksStep, i.OrderUnknown, !known && inRestore:
 			group.Unchecked++
+			if group == &faulty {
+				w.Logf("%s %s, and is unchecked: it lacks %v", o.id, o.fault, i.MissingSteps)
+			}
 		case o.fault != "":
 			w.Errorf("%s %s, and passes in silence", o.id, o.fault)
 			w.says("instance get "+o.id, cli.ExitOK)

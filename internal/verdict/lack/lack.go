@@ -78,13 +78,16 @@ func (all Steps) Anonymous(i int) Steps {
 	return all
 }
 
-// Find returns the index of the mark with one of two hashes, or -1.
-func (all Steps) Find(request, event uint64) int {
-	i := slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return request != 0 && m.Request == request })
+// Find returns the index of the mark for the same step as another mark, or -1.
+func (all Steps) Find(like *statev1.MissingStep) int {
+	i := slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return m.Request != 0 && m.Request == like.Request })
 	if i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return event != 0 && m.Event == event })
+	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
+		otherProcess := m.Process != 0 && like.Process != 0 && m.Process != like.Process
+		return m.Event != 0 && m.Event == like.Event && !otherProcess
+	})
 }
 
 // Has reports whether a step is missing for a reason.

@@ -4437,7 +4437,9 @@ type MissingStep struct {
 	// If the identifier has no instance yet: the specifications that the step may be meant for; none means all.
 	Specs []string `protobuf:"bytes,9,rep,name=specs,proto3" json:"specs,omitempty"`
 	// Such steps are known to have negative amounts at times, so this one may have lowered a sum.
-	MayLower      bool `protobuf:"varint,10,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
+	MayLower bool `protobuf:"varint,10,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
+	// A hash of the process that has sent the step, or 0. A step of another process at the same time is another step.
+	Process       uint64 `protobuf:"varint,11,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4540,6 +4542,13 @@ func (x *MissingStep) GetMayLower() bool {
 		return x.MayLower
 	}
 	return false
+}
+
+func (x *MissingStep) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 // Possibilities is what the missing steps of an instance may have done so far.
@@ -6551,7 +6560,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
 	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
-	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xfd\x01\n" +
+	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\x97\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -6564,7 +6573,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x03seq\x18\b \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05specs\x18\t \x03(\tR\x05specs\x12\x1b\n" +
 	"\tmay_lower\x18\n" +
-	" \x01(\bR\bmayLower\"[\n" +
+	" \x01(\bR\bmayLower\x12\x18\n" +
+	"\aprocess\x18\v \x01(\x04R\aprocess\"[\n" +
 	"\rPossibilities\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
 	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +

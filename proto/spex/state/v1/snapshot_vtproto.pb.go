@@ -2122,6 +2122,11 @@ func (m *MissingStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Process != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Process))
+		i--
+		dAtA[i] = 0x58
+	}
 	if m.MayLower {
 		i--
 		if m.MayLower {
@@ -3758,6 +3763,9 @@ func (m *MissingStep) SizeVT() (n int) {
 	}
 	if m.MayLower {
 		n += 2
+	}
+	if m.Process != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Process))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9724,6 +9732,25 @@ func (m *MissingStep) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.MayLower = bool(v != 0)
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Process", wireType)
+			}
+			m.Process = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Process |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
