@@ -27,7 +27,7 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 	}
 	pooled := slices.Concat(s.Affected, s.Others)
 	var traits []trait
-	for _, a := range attributesOf(pooled) {
+	for _, a := range s.attributes() {
 		traits = append(traits, a.traits(pooled)...)
 	}
 	tests := len(traits)
@@ -57,8 +57,7 @@ func enough(affected, others int) bool {
 
 // compares reports whether enough instances tell something of a kind of attribute.
 func (s Study) compares(kind string) bool {
-	pooled := slices.Concat(s.Affected, s.Others)
-	return slices.ContainsFunc(attributesOf(pooled), func(a attribute) bool {
+	return slices.ContainsFunc(s.attributes(), func(a attribute) bool {
 		if a.kind != kind {
 			return false
 		}

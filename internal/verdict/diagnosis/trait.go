@@ -31,10 +31,17 @@ const (
 const maxFields = 100
 
 // attribute is something by which instances are compared.
-type attribute struct{ kind, field string }
+type attribute struct {
+	kind, field string
+	// since, unless it is 0, leaves out the steps before a time in Unix nanoseconds; see onset.
+	since int64
+}
 
 // of returns the value that a profile has. A profile for which known is false counts for neither side.
 func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
+	if a.since != 0 && p.Happened < a.since {
+		return "", false
+	}
 	switch a.kind {
 	case kindMeta:
 		return p.Meta[a.field], true
@@ -67,7 +74,7 @@ func attributesOf(profiles []*peerv1.Profile) []attribute {
 		}
 		names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 		for _, name := range names[:min(len(names), maxFields)] {
-			list = append(list, attribute{kind, name})
+			list = append(list, attribute{kind: kind, field: name})
 		}
 	}
 	add(kindMeta, (*peerv1.Profile).GetMeta)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -44,6 +45,9 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 		say("First seen in release %s of %s.", shown(first.Release), shown(first.Service))
 	} else if first != nil {
 		say("First seen in release %s.", shown(first.Release))
+	}
+	if o := s.onsetBy(kindRelease); o.ranWell >= time.Second {
+		say("Release %s had run for at least %s before its first finding, so releases and replicas are compared only since then.", shown(o.release), roughly(o.ranWell))
 	}
 	if len(resp.Failures) > 0 {
 		say("This leaves out %s that did not respond.", wording.Count(len(resp.Failures), "shard"))
