@@ -160,8 +160,11 @@ func TestFixedInARelease(t *testing.T) {
 		s.mark(&spexv1.MarkDeviationsRequest{Assign: true, Owner: "payments"})
 		s.wantState("open")
 		s.mark(&spexv1.MarkDeviationsRequest{State: "fixed", Release: "w"})
-		s.ship("between", "x", false)
-		if got := s.wantState("fixed"); !got.ReleaseUnseen || got.Owner != "payments" {
+		s.ship("still", "y", false)
+		s.wantState("fixed")
+		// The release w may have been skipped. It arrives before this finding has settled.
+		s.ship("between", "x", false, client.WithEventTime(time.Now()))
+		if got := s.wantState("back"); !got.ReleaseUnseen || got.BackInRelease != "x" || got.Owner != "payments" {
 			t.Errorf("before the release: %v", got)
 		}
 		s.ship("mended", "w", true)

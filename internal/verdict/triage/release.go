@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spexio/spex/internal/verdict/provenance"
@@ -50,7 +51,8 @@ func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 		if r.Findings <= 0 || f.leftOut.mayCover(r) {
 			continue
 		}
-		hasFix := release.Name() == f.decision.Release || since != 0 && f.firstSeen(r) > since
+		// The release with the fix may be skipped or misspelled. Until it is seen, the time of the decision stands for it.
+		hasFix := release.Name() == f.decision.Release || f.firstSeen(r) > cmp.Or(since, f.decision.Time)
 		switch {
 		case release == "":
 			back = back || afterMark && r.LastTime > f.decision.Time
