@@ -231,11 +231,16 @@ func belongsTo(rec *record, c *statev1.Step) bool {
 	return rec != nil && rec.spec.Name != "" && scopeOf(c).has(rec.spec.Name)
 }
 
+// drillSpec is the specification of drills, whose name begins their identifiers. A drill has steps refused on purpose.
+const drillSpec = "spex-drill"
+
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
 func (a *accountant) specsOf(rec *record, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
 		return []string{rec.spec.Name}
+	case len(sc) == 0 && a.shard.level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
+		return []string{drillSpec}
 	case len(sc) == 0:
 		return []string{""}
 	default:

@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -28,6 +29,17 @@ func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
 	} {
 		if got := a.outcomeOf(&statev1.Step{}, res); got != ledger.Unaccounted || !got.IsUnchecked() {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestRefusalsOfADrillAreItsOwn(t *testing.T) {
+	for level, want := range map[uint32]string{feature.DrillRefusals - 1: "", feature.DrillRefusals: protocol.DrillSpec} {
+		l, s := newShardLog(t)
+		l.level = level
+		l.entry(stepCommand(Key{"default", protocol.DrillSpec + "-1"}, "pay", "paid", &statev1.Step{}))
+		if entries, _ := s.Ledger("default", ""); len(entries) != 1 || entries[0].Spec != want {
+			t.Errorf("level %d: %v", level, entries)
 		}
 	}
 }

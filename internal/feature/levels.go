@@ -155,6 +155,12 @@ const (
 
 // Level 11 is not released.
 const (
+	// SettleTime: the catalog has the setting settle_time.
+	SettleTime = 11
+	// NotifyUnchecked: the state of notifications has topics about refused and dropped steps. An earlier sender would call them deviations.
+	NotifyUnchecked = 11
+	// DrillRefusals: a refused step of an unknown instance of a drill counts for the specification of drills, not for any.
+	DrillRefusals = 11
 	// OldClocks: if a shard skips the level Order, event times alone forbid no step of the versions that it already has.
 	OldClocks = 11
 	// Rollout: a version can allow the ways of two others. No such version exists below this level.
