@@ -15,7 +15,7 @@ func ClusterSettings(s fsm.Settings) *spexv1.ClusterSettings {
 	s = s.WithDefaults()
 	return &spexv1.ClusterSettings{
 		ReportRetention: s.ReportRetention, RequestWindow: durationpb.New(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
-		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL,
+		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL, SettleTime: durationpb.New(s.SettleTime),
 	}
 }
 
@@ -23,7 +23,8 @@ func ClusterSettings(s fsm.Settings) *spexv1.ClusterSettings {
 // something, and everything must be within its bounds.
 func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 	noRetention := req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil
-	if noRetention && req.AutoSplit == nil && req.TraceUrl == nil {
+	noOther := req.AutoSplit == nil && req.TraceUrl == nil && req.SettleTime == nil
+	if noRetention && noOther {
 		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no setting is given: name one, such as request_window")
 	}
 	if req.RequestWindow != nil {
@@ -31,9 +32,14 @@ func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 			return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "request_window: %v", err)
 		}
 	}
+	if req.SettleTime != nil {
+		if err := req.SettleTime.CheckValid(); err != nil {
+			return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "settle_time: %v", err)
+		}
+	}
 	s := fsm.Settings{
 		ReportRetention: req.GetReportRetention(), RequestWindow: req.GetRequestWindow().AsDuration(), Tombstones: req.GetTombstones(), SpecVersions: req.GetSpecVersions(),
-		TraceURL: req.GetTraceUrl(),
+		TraceURL: req.GetTraceUrl(), SettleTime: req.GetSettleTime().AsDuration(),
 	}
 	if err := s.Check(); err != nil {
 		return err
@@ -47,6 +53,9 @@ func ChangeSettings(req *spexv1.ChangeSettingsRequest) *statev1.ChangeSettings {
 	if req.RequestWindow != nil {
 		nanos := int64(req.RequestWindow.AsDuration())
 		c.RequestWindowNanos = &nanos
+	}
+	if req.SettleTime != nil {
+		c.SettleTimeNanos = new(int64(req.SettleTime.AsDuration()))
 	}
 	return c
 }

@@ -18,6 +18,7 @@ type SettingsChange struct {
 	SpecVersions    *uint64
 	AutoSplit       *bool
 	TraceURL        *string
+	SettleTime      *time.Duration
 }
 
 // Settings returns how much of the past the cluster keeps, and the defaults.
@@ -34,6 +35,9 @@ func (c *Client) Settings(ctx context.Context) (*spexv1.GetSettingsResponse, err
 func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*spexv1.ChangeSettingsResponse, error) {
 	req := &spexv1.ChangeSettingsRequest{ReportRetention: change.ReportRetention, Tombstones: change.Tombstones, SpecVersions: change.SpecVersions, AutoSplit: change.AutoSplit}
 	req.TraceUrl = change.TraceURL
+	if change.SettleTime != nil {
+		req.SettleTime = durationpb.New(*change.SettleTime)
+	}
 	if change.RequestWindow != nil {
 		req.RequestWindow = durationpb.New(*change.RequestWindow)
 	}

@@ -29,6 +29,11 @@ func (n *Node) ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsReq
 			return nil, err
 		}
 	}
+	if req.SettleTime != nil {
+		if err := n.catalog.needLevel(ctx, feature.SettleTime, "settle_time"); err != nil {
+			return nil, err
+		}
+	}
 	if req.AutoSplit != nil {
 		if err := n.catalog.refresh(ctx); err != nil {
 			return nil, err

@@ -45,6 +45,9 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) Result {
 	if g.TraceUrl != nil {
 		next.TraceURL = g.GetTraceUrl()
 	}
+	if g.SettleTimeNanos != nil {
+		next.SettleTime = time.Duration(g.GetSettleTimeNanos())
+	}
 	if g.AutoSplit != nil {
 		next.AutoSplit = g.GetAutoSplit()
 	}
@@ -119,6 +122,6 @@ func (s *Shard) Retention() Settings {
 // Follows reports whether the shard has adopted the settings of the cluster.
 func (s *Shard) Follows(cluster Settings) bool {
 	cluster.SpecVersions, cluster.AutoSplit = 0, false
-	cluster.TraceURL = ""
+	cluster.TraceURL, cluster.SettleTime = "", 0
 	return s.Retention() == cluster
 }

@@ -22,7 +22,7 @@ func retentionCommand(s Settings) *statev1.Command {
 
 func TestSettingsOfTheCatalog(t *testing.T) {
 	l, c := newFormed(t, 1)
-	if got := c.Settings(); got != (Settings{}) || got.WithDefaults() != (Settings{ReportRetention: DefaultReportRetention, RequestWindow: DedupeWindow, Tombstones: DefaultTombstones, SpecVersions: DefaultSpecVersions}) {
+	if got := c.Settings(); got != (Settings{}) || got.WithDefaults() != (Settings{ReportRetention: DefaultReportRetention, RequestWindow: DedupeWindow, Tombstones: DefaultTombstones, SpecVersions: DefaultSpecVersions, SettleTime: 10 * time.Second}) {
 		t.Errorf("a new cluster has the settings %+v", got)
 	}
 	number, hour, zero := uint64(500), int64(time.Hour), uint64(0)

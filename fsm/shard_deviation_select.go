@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
@@ -33,6 +34,9 @@ type DeviationCount struct {
 	Course     ledger.Course
 	// Withdrawn counts the steps and consequences that this shard has withdrawn, and that another one has counted.
 	Withdrawn uint64
+	// WhileLearning is set if a learning model took steps of it. Verdict is OK unless others were judged since.
+	WhileLearning bool
+	Verdict       typesv1.Verdict
 }
 
 // selected is a deviation with its version.
@@ -104,6 +108,7 @@ func (sel DeviationSelection) leaveOut(key SpecKey, d *deviation) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
 			Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.course, Withdrawn: d.withdrawn + d.withdrawnConsequences,
+			Verdict: d.verdict, WhileLearning: d.run.GetWhileLearning(),
 		})
 	}
 }

@@ -37,3 +37,11 @@ func (d decisions) StateOf(r *spexv1.Report, now time.Time) (string, time.Time) 
 func (d decisions) NamesRelease(r *spexv1.Report) bool {
 	return d.s.Node().Decisions().NamesRelease(r)
 }
+
+func (d decisions) SettleTime() time.Duration {
+	return d.s.Node().Decisions().Catalog.Settings().WithDefaults().SettleTime
+}
+
+func (d decisions) FeatureLevel() uint32 {
+	return d.s.Node().Decisions().Catalog.Cluster().FeatureLevel
+}

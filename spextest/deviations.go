@@ -27,20 +27,19 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 	if err != nil {
 		return false, err
 	}
+	reasons := triage.Decide(triage.Gates{Deviation: true, Unchecked: c.failUnchecked}, c.scope(), resp)
 	c.told = map[specStep]bool{}
 	for _, d := range resp.GetList() {
-		if !d.GetFails() || d.GetKind() == triage.Step && d.GetConformance() != client.ConformanceForbidden {
+		if !reasons.HasDeviation(d) {
 			continue
 		}
-		violated = true
 		if t := d.GetTransition(); d.GetKind() == triage.Step {
 			c.told[specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}] = true
 		}
 		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), d.GetTitle(), d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {
-		fails := c.failsFor(b.GetKind())
-		violated = violated || fails
+		fails := reasons.HasBlindSpot(b)
 		prefix := "spextest: "
 		if b.GetSpec() != "" {
 			prefix += b.GetSpec() + ": "
@@ -60,18 +59,22 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 			fmt.Fprintf(c.output, "  %s\n  %s\n", b.GetText(), b.GetExample().GetExplanation())
 		}
 	}
-	return violated, nil
+	for _, r := range reasons {
+		if r.Deviation == nil && r.BlindSpot == nil {
+			fmt.Fprintf(c.output, "spextest: %s\n", r.Text)
+		}
+	}
+	return len(reasons) > 0, nil
 }
 
-// failsFor reports whether a kind of blind spot fails the run.
-func (c *config) failsFor(kind string) bool {
-	switch kind {
-	case triage.Held:
-		return true
-	case triage.Learning: // compareModels checks these steps
-		return false
-	case triage.RuleNeverRan, triage.RuleCannotFail, triage.NoSteps: // tests outside this run may take the steps
-		return c.failUnchecked && c.partial() == "" && c.part == "" && !c.merge
+// scope leaves to compareModels the steps that are learned, new or unclear, and whether the tests took enough steps.
+func (c *config) scope() triage.Scope {
+	s := triage.Scope{Tests: true, Notes: []string{triage.Learning}}
+	s.Own = func(d *spexv1.DeviationInfo) bool {
+		return d.GetKind() != triage.Step || d.GetConformance() == client.ConformanceForbidden
 	}
-	return c.failUnchecked
+	if c.partial() != "" || c.part != "" || c.merge { // tests outside this run may take the steps
+		s.Notes = append(s.Notes, triage.RuleNeverRan, triage.RuleCannotFail, triage.NoSteps)
+	}
+	return s
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -141,6 +142,20 @@ type Decisions interface {
 	// StateOf returns the state that a report gives its deviation, and when that was decided. It also takes a report that has only
 	// a namespace, a specification and the id of a deviation.
 	StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time)
+}
+
+// clusterDecisions are Decisions that also know what holds for the whole cluster.
+type clusterDecisions interface {
+	SettleTime() time.Duration
+	FeatureLevel() uint32
+}
+
+// settleTime returns the age from which a finding may have settled.
+func (c *Config) settleTime() time.Duration {
+	if cluster, ok := c.Decisions.(clusterDecisions); ok {
+		return cluster.SettleTime()
+	}
+	return settle.Quiet
 }
 
 // mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".

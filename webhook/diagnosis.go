@@ -26,7 +26,7 @@ type deviationName struct{ namespace, id string }
 // The catalog does not keep the lines, since they quote the values of instances.
 func (s *Sender) diagnose(ctx context.Context, c Cluster, m *format.Message) (lines string) {
 	from, canAsk := c.(diagnoser)
-	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked
+	aboutDeviation := m.Deviation != "" && m.Kind != digest.Withdrawn && m.Kind != digest.RuleUnchecked && m.Kind != digest.NotChecked
 	if !canAsk || !aboutDeviation {
 		return ""
 	}
@@ -53,20 +53,43 @@ func (known releaseStates) of(ctx context.Context, c Cluster, r *spexv1.Report) 
 		return state
 	}
 	known[name] = triage.Open
-	from, canAsk := c.(lister)
-	if !canAsk {
-		return triage.Open
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	list, _ := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
-		Namespace: name.namespace, Spec: r.GetSpec(), Ids: []string{name.id}, OnlyList: true, Limit: maxListed,
-		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
-	})
+	list := listSettled(ctx, c, name, r.GetSpec())
 	for _, d := range list.GetList() {
 		if d.GetState() == triage.Back || len(list.GetFailures()) == 0 {
 			known[name] = d.GetState()
 		}
 	}
 	return known[name]
+}
+
+// listedFindings returns how many settled findings the deviation of a message has, if it is open or back. The digest knows only
+// those of a topic that still goes on.
+func (s *Sender) listedFindings(ctx context.Context, c Cluster, m *format.Message) (n uint64) {
+	if m.Deviation == "" {
+		return 0
+	}
+	defer panics.Recover(func(p *panics.Panic) {
+		s.log.Error("counting the remaining findings caused a panic; the notification goes without them", "error", p)
+	})
+	for _, d := range listSettled(ctx, c, deviationName{m.Namespace, m.Deviation}, m.Spec).GetList() {
+		if d.GetState() == triage.Open || d.GetState() == triage.Back {
+			n += d.GetCount()
+		}
+	}
+	return n
+}
+
+// listSettled returns a list with the settled findings of one deviation, or nil if it cannot be had in time.
+func listSettled(ctx context.Context, c Cluster, name deviationName, spec string) *spexv1.ListDeviationsResponse {
+	from, canAsk := c.(lister)
+	if !canAsk {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	list, _ := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
+		Namespace: name.namespace, Spec: spec, Ids: []string{name.id}, OnlyList: true, Limit: maxListed,
+		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
+	})
+	return list
 }

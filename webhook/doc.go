@@ -10,7 +10,8 @@
 // and counts what happened meanwhile. The note is bounded: a sender that falls behind has larger counts, not more
 // messages. Counts alone are written every ten seconds; after a failover they are read from the reports again.
 //
-// A finding that a late step can withdraw counts only once it has settled; see settling.go.
+// A finding that a late step can withdraw counts only once it has settled; see settling.go. Refused and dropped steps
+// come from the list of deviations; see losses.go.
 //
 // The address and the secrets are settings of the nodes, not of the cluster: otherwise everybody with the role operator
 // could let the nodes call any address.

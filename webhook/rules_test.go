@@ -111,3 +111,17 @@ func TestAnAlertEndsWhenAllItsFindingsAreWithdrawn(t *testing.T) {
 		})
 	}
 }
+
+func TestAWhollyWithdrawnTopicIsNotToldAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := acceptingLab(t, Config{Format: format.Slack})
+		told, untold := l.find(rules.Overdue, "soon", "a", ""), l.find(rules.Overdue, "soon", "b", "")
+		told()
+		untold()
+		time.Sleep(2 * time.Hour)
+		made := l.made()
+		if len(made) != 3 || !strings.Contains(made[1].body, "1 finding remaining: rule soon") || !strings.Contains(made[2].body, "soon is withdrawn") {
+			t.Errorf("messages: %v", made)
+		}
+	})
+}

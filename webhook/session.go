@@ -43,6 +43,7 @@ type session struct {
 	catalog <-chan struct{}
 
 	news   chan *spexv1.WatchResponse
+	losses chan []digest.Loss
 	ended  chan error // gets the end of the watch
 	posted chan result
 	busy   bool // a request to the receiver is under way
@@ -73,13 +74,14 @@ func (s *Sender) lead(ctx context.Context, c Cluster) error {
 	defer cancel()
 	w := &session{
 		Sender: s, cluster: c, format: s.format(c.ClusterID()), digest: digest.New(s.cfg.rules(), state), tries: newTries(),
-		news: make(chan *spexv1.WatchResponse), ended: make(chan error, 1), posted: make(chan result, 1),
+		news: make(chan *spexv1.WatchResponse), ended: make(chan error, 1), posted: make(chan result, 1), losses: make(chan []digest.Loss),
 		alerts: alerts{active: map[alertKey]*activeAlert{}, sent: make(chan error, 1)}, settling: newSettling(state),
 	}
 	w.trackAlerts(w.digest.State().GetTopics()...)
 	w.forgetMuted()
 	req := s.watchRequest(c, w.digest.State().GetCursor())
 	tasks.Go(func() { w.ended <- w.watch(ctx, req) })
+	tasks.Go(func() { s.watchLosses(ctx, c, w.losses) })
 	return w.run(ctx, &tasks)
 }
 
@@ -113,7 +115,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 	defer timer.Stop()
 	for w.cluster.LeadsCatalog() {
 		now := w.cfg.now()
-		w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, now), now)
+		w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, w.cfg.settleTime(), now), now)
 		if w.digest.Compose(now) || !w.keepBy.IsZero() && !now.Before(w.keepBy) {
 			if err := w.keep(ctx); err != nil {
 				return err
@@ -128,6 +130,8 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 			w.take(ctx, r)
 		case a := <-w.settling.answers:
 			w.takeAnswer(ctx, a)
+		case losses := <-w.losses:
+			w.takeLosses(losses)
 		case p := <-w.posted:
 			w.settle(p)
 		case err := <-w.alerts.sent:
@@ -278,7 +282,11 @@ func (w *session) send(ctx context.Context, tasks *sync.WaitGroup, now time.Time
 	w.busy = true
 	w.trackAlerts(t)
 	number, message := t.GetMessage().GetNumber(), w.format.About(t)
+	remaining := w.digest.Remaining(t)
 	tasks.Go(func() {
+		if message.Kind == digest.Withdrawn {
+			message.SetRemaining(max(remaining, w.listedFindings(ctx, w.cluster, message)))
+		}
 		message.Diagnosis = w.diagnose(ctx, w.cluster, message)
 		w.posted <- result{number, w.receiver.post(ctx, w.format, message), message}
 	})
@@ -298,6 +306,9 @@ func (w *session) settle(p result) {
 		return
 	}
 	w.status.fail(now, p.err)
+	if p.message.Kind == digest.NotChecked { // a receiver may crash at a kind that is new to it, which must not hold up the deviations
+		p.err = ofMessageAlone(p.err)
+	}
 	if w.tries.failed(p.number, now, p.err) {
 		w.log.Warn("the receiver did not accept a notification; the node tries again", "error", p.err)
 	}

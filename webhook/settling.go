@@ -167,7 +167,7 @@ func (s *settling) save(state *statev1.NotifyState) {
 }
 
 // look returns the findings that wait no longer, and begins to ask about those that are old enough to have settled.
-func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, now time.Time) []*settle.Held {
+func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, settleTime time.Duration, now time.Time) []*settle.Held {
 	pause := now.Sub(s.looked)
 	if pause.Abs() < askEvery {
 		return nil
@@ -178,7 +178,7 @@ func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, n
 	s.looked = now
 	s.trim()
 	ripe := func(h *settle.Held) bool {
-		return now.Sub(h.Last) >= settle.Quiet && now.Sub(h.Arrived) >= readAhead && now.Sub(s.resumed).Abs() >= settle.Quiet
+		return now.Sub(h.Last) >= settleTime && now.Sub(h.Arrived) >= readAhead && now.Sub(s.resumed).Abs() >= settle.Quiet
 	}
 	list, canAsk := c.(lister)
 	if !canAsk {

@@ -80,3 +80,12 @@ func (t *tries) failed(number uint64, now time.Time, err error) (first bool) {
 	t.until = now.Add(max(backoff(t.failures), f.wait))
 	return t.failures == 1
 }
+
+// ofMessageAlone returns a failure that delays no other message.
+func ofMessageAlone(err error) error {
+	alone := &failure{text: err.Error(), message: true}
+	if f, ok := errors.AsType[*failure](err); ok {
+		alone.wait = f.wait
+	}
+	return alone
+}

@@ -193,6 +193,9 @@ func settingsText(s *statev1.ChangeSettings) string {
 	if s.RequestWindowNanos != nil {
 		parts = append(parts, fmt.Sprintf("request_window=%s", time.Duration(*s.RequestWindowNanos)))
 	}
+	if s.SettleTimeNanos != nil {
+		parts = append(parts, fmt.Sprintf("settle_time=%s", time.Duration(*s.SettleTimeNanos)))
+	}
 	if s.TraceUrl != nil {
 		parts = append(parts, "trace_url="+*s.TraceUrl)
 	}

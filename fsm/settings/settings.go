@@ -38,6 +38,9 @@ const (
 	MinSpecVersions, MaxSpecVersions = 1, MaxSpecificationVersions
 )
 
+// The default and the bounds of Settings.SettleTime. After the longest time, a finding has settled in any case.
+const defaultSettleTime, minSettleTime, maxSettleTime = 10 * time.Second, time.Second, 5 * time.Minute
+
 // TracePlaceholder stands for the id of a trace in Settings.TraceURL.
 const TracePlaceholder = "{trace_id}"
 
@@ -62,6 +65,8 @@ type Settings struct {
 	AutoSplit bool
 	// TraceURL is the address of a trace, with TracePlaceholder in place of its id.
 	TraceURL string
+	// SettleTime is how long notifications, alerts and gates wait for a late step that withdraws a finding: 1 second to 5 minutes.
+	SettleTime time.Duration
 }
 
 // WithDefaults returns the settings with the defaults in place of zeros.
@@ -76,6 +81,9 @@ func (s Settings) WithDefaults() Settings {
 	or(&s.SpecVersions, DefaultSpecVersions)
 	if s.RequestWindow == 0 {
 		s.RequestWindow = DedupeWindow
+	}
+	if s.SettleTime == 0 {
+		s.SettleTime = defaultSettleTime
 	}
 	return s
 }
@@ -101,6 +109,9 @@ func (s Settings) Check() *refusal.Error {
 			return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the setting %s is %d: it must be %d to %d", f.name, f.v, f.lo, f.hi)
 		}
 	}
+	if set.SettleTime < minSettleTime || set.SettleTime > maxSettleTime {
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the setting settle_time is %s: it must be %s to %s", set.SettleTime, minSettleTime, maxSettleTime)
+	}
 	return checkTraceURL(s.TraceURL)
 }
 
@@ -123,7 +134,7 @@ func checkTraceURL(address string) *refusal.Error {
 func (s Settings) Proto() *statev1.Settings {
 	return &statev1.Settings{
 		ReportRetention: s.ReportRetention, RequestWindowNanos: int64(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
-		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL,
+		AutoSplit: s.AutoSplit, TraceUrl: s.TraceURL, SettleTimeNanos: int64(s.SettleTime),
 	}
 }
 
@@ -132,6 +143,7 @@ func Of(s *statev1.Settings) Settings {
 	return Settings{
 		ReportRetention: s.GetReportRetention(), RequestWindow: time.Duration(s.GetRequestWindowNanos()),
 		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(), TraceURL: s.GetTraceUrl(),
+		SettleTime: time.Duration(s.GetSettleTimeNanos()),
 	}
 }
 

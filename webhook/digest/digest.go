@@ -33,13 +33,15 @@ const (
 	RuleOverdue = "rule_overdue"
 	// RuleUnchecked is a rule that could not be checked.
 	RuleUnchecked = "rule_unchecked"
+	// NotChecked is a reason for which steps were refused or dropped. Its topic has the id of that line of the list as its rule.
+	NotChecked = "not_checked"
 	// Withdrawn is a finding that a late step has taken back. It is selected with the kind of the finding.
 	Withdrawn = "withdrawn"
 )
 
 // Kinds returns the kinds of topics that can be selected.
 func Kinds() []string {
-	return []string{Deviation, NewStep, Timeout, Lost, RuleBroken, RuleOverdue, RuleUnchecked}
+	return []string{Deviation, NewStep, Timeout, Lost, RuleBroken, RuleOverdue, RuleUnchecked, NotChecked}
 }
 
 // Reports are the kinds of reports that a Digest counts.
@@ -165,8 +167,9 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		return false
 	}
 	own := topicOf(kind, r)
+	wasLast := false
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
-		withdraw(d.topics[keyOf(own)], r)
+		wasLast = withdraw(d.topics[keyOf(own)], r)
 		if kind == Deviation { // the step may be accused again
 			delete(d.recent.steps, step{d.topics[keyOf(own)], r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()})
 		}
@@ -176,6 +179,12 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		kind, own.Kind = Withdrawn, Withdrawn
 	}
 	t := d.topic(own)
+	if wasLast { // the receiver may have been told that some findings remain
+		t.ToldAt = 0
+	}
+	if allWithdrawn(t) {
+		beginAnew(t)
+	}
 	d.noteDeadline(t, r, now)
 	seen := t.GetSeen()
 	if kind != Withdrawn {
@@ -184,11 +193,7 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 	if t.GetTransition() != nil || t.GetRule() != "" {
 		seen.DeviationId = r.GetDeviationId()
 	}
-	if fixed > seen.GetFixedTime() {
-		seen.FixedTime, t.ToldAt = fixed, 0
-	} else if fixed == 0 && seen.GetDeviationId() != "" { // somebody has opened it
-		seen.FixedTime = 0
-	}
+	noteFixed(t, fixed)
 	// Only steps that deviate have several reports. Lost steps have no seq of their own.
 	if kind == Deviation && d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
 		return true
@@ -209,6 +214,16 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		seen.Instances = uint32(len(t.GetInstances()))
 	}
 	return true
+}
+
+// noteFixed has a topic told at once if it is back. fixed is the time of that mark in Unix nanoseconds, or 0.
+func noteFixed(t *statev1.Topic, fixed int64) {
+	seen := t.GetSeen()
+	if fixed > seen.GetFixedTime() {
+		seen.FixedTime, t.ToldAt = fixed, 0
+	} else if fixed == 0 && seen.GetDeviationId() != "" { // somebody has opened it
+		seen.FixedTime = 0
+	}
 }
 
 // kindOf returns the kind of topic that a report counts for, or "". For a withdrawal it is that of its finding.

@@ -26,6 +26,9 @@ func (d *Digest) keptUntil(t *statev1.Topic) int64 {
 	if d.rules.Resolves && t.GetFirstDeadline() != 0 {
 		return max(last, t.GetToldAt()) + 2*every
 	}
+	if t.GetKind() == NotChecked {
+		return last + int64(d.lossIsNewsFor())
+	}
 	return last + every
 }
 
@@ -35,22 +38,49 @@ func (d *Digest) noteDeadline(t *statev1.Topic, r *spexv1.Report, now time.Time)
 		return
 	}
 	if told(t) && now.UnixNano()-t.GetSeen().GetLastTime() >= int64(d.rules.Every) {
-		*t = statev1.Topic{Kind: t.Kind, Namespace: t.Namespace, Spec: t.Spec, Transition: t.Transition, Rule: t.Rule, Seen: &statev1.Seen{}}
+		beginAnew(t)
 	}
 	due := r.GetDeadline().AsTime().UnixNano()
 	t.FirstDeadline = min(cmp.Or(t.FirstDeadline, due), due)
 }
 
 // withdraw notes a withdrawal at the topic of its finding, which may be nil. A finding from before the topic began must not
-// cancel one that stands.
-func withdraw(t *statev1.Topic, r *spexv1.Report) {
-	if !counted(t, r) {
-		return
+// cancel one that stands. It reports whether the finding was the last one of the topic.
+func withdraw(t *statev1.Topic, r *spexv1.Report) (wasLast bool) {
+	if !counted(t, r) || allWithdrawn(t) {
+		return false
 	}
 	t.Seen.Withdrawn = min(t.Seen.Withdrawn+1, t.Seen.Count)
 	if t.Seen.LastInstance == r.GetInstance() {
 		t.Seen.Finding = ""
 	}
+	if allWithdrawn(t) && t.ToldCount > 0 { // a further message would raise the false alarm again
+		t.ToldCount = t.Seen.Count
+	}
+	return allWithdrawn(t)
+}
+
+func allWithdrawn(t *statev1.Topic) bool {
+	return t.Seen.Withdrawn > 0 && t.Seen.Withdrawn == t.Seen.Count
+}
+
+// beginAnew empties a topic, so that its next finding is told at once. A message that waits is still delivered.
+func beginAnew(t *statev1.Topic) {
+	*t = statev1.Topic{
+		Kind: t.Kind, Namespace: t.Namespace, Spec: t.Spec, Transition: t.Transition, Rule: t.Rule,
+		Explanation: t.Explanation, Message: t.Message, Seen: &statev1.Seen{},
+	}
+}
+
+// Remaining returns how many counted findings still stand of the step, the state or the rule of a topic of the kind Withdrawn.
+func (d *Digest) Remaining(withdrawn *statev1.Topic) (n uint64) {
+	k := keyOf(withdrawn)
+	for _, kind := range findingKinds {
+		k.kind = kind
+		seen := d.topics[k].GetSeen()
+		n += seen.GetCount() - seen.GetWithdrawn()
+	}
+	return n
 }
 
 // Counted reports whether a topic may have counted the finding that a report withdraws.

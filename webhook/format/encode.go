@@ -124,6 +124,7 @@ type alert struct {
 var alertNames = map[string]string{
 	digest.Deviation: "SpexDeviation", digest.NewStep: "SpexNewStep", digest.Timeout: "SpexTimeout", digest.Lost: "SpexLostStep", Test: "SpexTest",
 	digest.RuleBroken: "SpexRuleBroken", digest.RuleOverdue: "SpexRuleOverdue", digest.RuleUnchecked: "SpexRuleUnchecked",
+	digest.NotChecked: "SpexStepsNotChecked",
 }
 
 // alert returns an alert whose labels are the same for all messages about a topic. While the topic goes on, there is
@@ -138,6 +139,9 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 		if value != "" {
 			a.Labels[name] = value
 		}
+	}
+	if m.Kind == digest.NotChecked && m.Deviation != "" {
+		a.Labels["line"] = m.Deviation
 	}
 	if m.Diagnosis != "" {
 		a.Annotations["description"] += "\n" + steptext.Prose(m.Diagnosis)

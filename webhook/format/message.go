@@ -62,6 +62,8 @@ type Message struct {
 	Consequences uint64 `json:"consequences,omitempty"`
 	// Withdrawn is how many of Count a late step has taken back.
 	Withdrawn uint64 `json:"withdrawn,omitempty"`
+	// Remaining is how many findings still stand when a message about withdrawals is sent.
+	Remaining uint64 `json:"remaining,omitempty"`
 	// Instances is how many instances there were, up to a limit; MoreInstances is set beyond it.
 	Instances     uint32 `json:"instances"`
 	MoreInstances bool   `json:"more_instances,omitempty"`
@@ -131,6 +133,9 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 	} else if tr != nil {
 		out.Transition, out.Explanation = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}, t.GetExplanation()
 	}
+	if t.GetKind() == digest.NotChecked {
+		out.Rule, out.Explanation = "", t.GetExplanation()
+	}
 	out.Link, out.Command = s.link(out), command(out)
 	out.Title, out.Text = title(out, termtext.Visible), text(out, termtext.Visible)
 	return out
@@ -153,6 +158,8 @@ func subject(m *Message, show func(string) string) string {
 		return words.title(m, spec, show)
 	}
 	switch {
+	case m.Kind == digest.NotChecked:
+		return lossTitle(m, spec, show)
 	case m.Kind == digest.Lost && m.Spec == "" && m.Transition == nil:
 		return "More held steps are lost"
 	case m.Kind == digest.Lost && m.Spec == "":
@@ -183,6 +190,9 @@ func subject(m *Message, show func(string) string) string {
 
 // text has the numbers.
 func text(m *Message, show func(string) string) string {
+	if m.Kind == digest.NotChecked {
+		return lossText(m, show)
+	}
 	const clock = "2006-01-02 15:04 UTC"
 	var b strings.Builder
 	if m.Count == 1 {
@@ -234,6 +244,7 @@ func (s *Sender) link(m *Message) string {
 		set("ns", m.Namespace)
 	}
 	switch {
+	case m.Kind == digest.NotChecked: // the first page has these lines
 	case m.listed():
 		path = []string{"deviations", m.Deviation}
 	case m.Kind == digest.Lost && m.Namespace != "", m.Kind == digest.Withdrawn && m.Transition != nil:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/settle"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -46,6 +47,14 @@ var clusterSettings = []setting{
 			return nil
 		},
 		func(s *spexv1.ClusterSettings) string { return cmp.Or(s.GetTraceUrl(), "none") }},
+	{"settle_time", "how long notifications and gates wait for late steps",
+		func(c *client.SettingsChange, v string) error { return parseWindow(&c.SettleTime, v) },
+		showSettleTime},
+}
+
+// showSettleTime also knows the fixed time of an earlier release, which sends none.
+func showSettleTime(s *spexv1.ClusterSettings) string {
+	return cmp.Or(s.GetSettleTime().AsDuration(), settle.Quiet).String()
 }
 
 func parseSwitch(to **bool, v string) error {
@@ -193,11 +202,13 @@ type settingsValuesJSON struct {
 	SpecVersions    uint64 `json:"spec_versions"`    // versions of a specification that are kept
 	AutoSplit       bool   `json:"auto_split"`       // whether shards split by themselves as nodes join
 	TraceURL        string `json:"trace_url"`        // the link to a trace, with {trace_id} for its id
+	SettleTime      string `json:"settle_time"`      // the duration for which notifications and gates wait for late steps
 }
 
 func settingsToJSON(s *spexv1.ClusterSettings) settingsValuesJSON {
 	return settingsValuesJSON{
 		ReportRetention: s.GetReportRetention(), RequestWindow: s.GetRequestWindow().AsDuration().String(),
 		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(), TraceURL: s.GetTraceUrl(),
+		SettleTime: showSettleTime(s),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -224,28 +225,22 @@ func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
 
 // decide does the work of gates. after is nil if there are no lists to compare.
 func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) {
-	failing, idle, blind := found.InFaults(), false, "the server does not say what was not checked: it runs an older release"
+	failing := found.InFaults()
+	g.unchecked = cli.AnswerNo("the server does not say what was not checked: it runs an older release")
 	if after != nil {
-		var steps uint64
-		found.Checked, steps = after.since(d.before)
-		failing, idle, blind = d.failing(found, after), steps == 0, after.unchecked()
+		noStep := "nothing was checked: " + d.noStep()
+		found.Checked, _ = after.since(d.before)
+		failing = d.failing(found, after)
+		g.idle, g.deviation = after.gate(triage.Gates{Deviation: true}, d.before, noStep)
+		_, g.unchecked = after.gate(triage.Gates{Unchecked: true}, d.before, noStep)
 	}
-	if g.idle = idle; idle {
+	if g.idle {
 		found.Checked = append(found.Checked, "NOTHING WAS CHECKED: "+d.noStep())
 	}
 	found.Checked, g.open = append(found.Checked, d.open...), len(d.open) > 0
-	switch {
-	case found.Missing != "":
+	if found.Missing != "" {
 		g.deviation = fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
 		g.unchecked = cli.AnswerNo("not everything was checked: %s", found.Missing)
-	case idle:
-		g.deviation = cli.AnswerNo("nothing was checked: %s", d.noStep())
-		g.unchecked = g.deviation
-	case blind != "":
-		g.unchecked = cli.AnswerNo("%s", blind)
-	}
-	if why := after.deadSource(); why != "" && g.deviation == nil {
-		g.deviation = cli.AnswerNo("%s", why)
 	}
 	g.deviation = cmp.Or(g.deviation, d.expired)
 	if failing > 0 {

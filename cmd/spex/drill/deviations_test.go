@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -92,9 +93,9 @@ func TestWhatFailsADrill(t *testing.T) {
 
 func TestWhatADrillHasNotChecked(t *testing.T) {
 	key := specName{"shop", "order"}
-	after := func(steps uint64, gate string) *standing {
+	after := func(steps uint64, spots ...*spexv1.BlindSpot) *standing {
 		return &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
-			Summary: &spexv1.DeviationSummary{UncheckedGate: gate}, Checked: []*spexv1.Checked{{Steps: steps}},
+			Summary: &spexv1.DeviationSummary{}, BlindSpots: spots, Checked: []*spexv1.Checked{{Steps: steps}},
 		}}}
 	}
 	for name, c := range map[string]struct {
@@ -102,13 +103,13 @@ func TestWhatADrillHasNotChecked(t *testing.T) {
 		missing, want  string
 		deviationFails bool
 	}{
-		"all is checked":   {after: after(2, "")},
-		"a blind spot":     {after: after(2, "1 rule never ran"), want: "shop/order: 1 rule never ran"},
-		"no step":          {after: after(1, ""), want: "nothing was checked", deviationFails: true},
-		"reports are gone": {after: after(2, ""), missing: "a gap", want: "a gap", deviationFails: true},
+		"all is checked":   {after: after(2)},
+		"a blind spot":     {after: after(2, &spexv1.BlindSpot{Kind: triage.RuleNeverRan}), want: "shop/order: not everything was checked: 1 rule never ran"},
+		"no step":          {after: after(1), want: "nothing was checked", deviationFails: true},
+		"reports are gone": {after: after(2), missing: "a gap", want: "a gap", deviationFails: true},
 		"an older release": {want: "older release"},
 	} {
-		g := (&drillWatch{before: after(1, "")}).decide(&drill.Deviations{Missing: c.missing}, c.after)
+		g := (&drillWatch{before: after(1)}).decide(&drill.Deviations{Missing: c.missing}, c.after)
 		for _, service := range []bool{false, true} {
 			var text strings.Builder
 			writeResult(&text, &drill.Report{OK: true, Verdict: &drill.Verdict{}, Outages: []drill.Outage{{Fault: drill.Fault{Service: service}}}}, g)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -71,49 +72,46 @@ func (s *standing) read(ctx context.Context, c *client.Client, n *spexv1.Namespa
 	return nil
 }
 
-func (s *standing) counts(key specName) (steps, instances uint64) {
-	for _, c := range s.lists[key].GetChecked() {
-		steps, instances = steps+c.GetSteps(), instances+c.GetInstances()
+func (s *standing) counts(key specName) (steps, transitions uint64) {
+	checked := s.lists[key].GetChecked()
+	for _, c := range checked {
+		steps += c.GetSteps()
 	}
-	return steps, instances
+	return steps, triage.Transitions(checked...)
 }
 
 // since says for each specification what was checked since an earlier standing, and how it stands. It also returns the sum of the steps
-// without the beginnings: a service whose transitions are all refused still begins instances. The list does not count beginnings, so the
-// new instances stand for them, which is exact unless instances are adopted.
-func (s *standing) since(before *standing) (lines []string, steps uint64) {
+// without the beginnings: a service whose transitions are all refused still begins instances.
+func (s *standing) since(before *standing) (lines []string, sum uint64) {
 	for _, key := range s.specs {
-		oldSteps, oldInstances := before.counts(key)
-		n, begun := s.counts(key)
-		n, begun = n-min(oldSteps, n), begun-min(oldInstances, begun)
-		if steps += n - min(begun, n); n > 0 {
-			lines = append(lines, fmt.Sprintf("%s/%s: %s during the drill. In all: %s", key.namespace, key.name, wording.Count(n, "step"), s.lists[key].GetSummary().GetHeadline()))
+		oldSteps, oldTransitions := before.counts(key)
+		steps, transitions := s.counts(key)
+		sum += transitions - min(transitions, oldTransitions)
+		if steps > oldSteps {
+			lines = append(lines, fmt.Sprintf("%s/%s: %s during the drill. In all: %s", key.namespace, key.name, wording.Count(steps-oldSteps, "step"), s.lists[key].GetSummary().GetHeadline()))
 		}
 	}
-	return lines, steps
+	return lines, sum
 }
 
-// unchecked says why the first specification fails --fail-on-unchecked, or returns "" if none does.
-func (s *standing) unchecked() string {
+// gate returns why the lists fail a gate, or nil. If no transition was checked since an earlier standing, idle is set, and the error
+// has the text noStep.
+func (s *standing) gate(g triage.Gates, before *standing, noStep string) (idle bool, err error) {
+	scope := triage.Scope{Watched: true, NoTransition: noStep}
+	var lists []*spexv1.ListDeviationsResponse
 	for _, key := range s.specs {
-		if why := s.lists[key].GetSummary().GetUncheckedGate(); why != "" {
-			return fmt.Sprintf("%s/%s: %s", key.namespace, key.name, why)
-		}
+		lists = append(lists, s.lists[key])
+		scope.Before = append(scope.Before, before.lists[key])
 	}
-	return ""
-}
-
-// deadSource says why the first specification with a source that is not read fails --fail-on-deviation, or returns "". s may be nil.
-func (s *standing) deadSource() string {
-	if s == nil {
-		return ""
+	reasons := triage.Decide(g, scope, lists...)
+	if len(reasons) == 0 {
+		return false, nil
 	}
-	for _, key := range s.specs {
-		if dead := triage.DeadSource(s.lists[key], ""); dead != nil {
-			return fmt.Sprintf("%s/%s: %s", key.namespace, key.name, triage.DeadSourceGate(dead))
-		}
+	if why := reasons.Idle(); why != "" {
+		return true, cli.AnswerNo("%s", why)
 	}
-	return ""
+	key := s.specs[reasons[0].List]
+	return false, cli.AnswerNo("%s/%s: %s", key.namespace, key.name, reasons.Text())
 }
 
 // excuses reports whether the list says that a deviation fails no gate: it is known, withdrawn, or accepted by on_error.

@@ -21,7 +21,7 @@ func Flags(f *pflag.FlagSet, c *webhook.Config) {
 	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations, timeouts and lost steps; for Alertmanager also several, comma separated; empty: none")
 	f.StringVar(&c.Format, "notify-format", format.CloudEvents, "`format` of the messages: "+strings.Join(format.Names(), ", "))
 	f.StringVar(&c.SecretFile, "notify-secret-file", "", "`file` with the secrets that sign the messages, one a line in base64; 'openssl rand -base64 32' makes one")
-	f.StringSliceVar(&c.Kinds, "notify-kinds", []string{digest.Deviation, digest.Timeout, digest.Lost, digest.RuleBroken, digest.RuleOverdue}, "`kinds` of messages: "+strings.Join(digest.Kinds(), ", "))
+	f.StringSliceVar(&c.Kinds, "notify-kinds", []string{digest.Deviation, digest.Timeout, digest.Lost, digest.RuleBroken, digest.RuleOverdue, digest.NotChecked}, "`kinds` of messages: "+strings.Join(digest.Kinds(), ", "))
 	f.StringSliceVar(&c.Namespaces, "notify-namespaces", nil, "`names` of the namespaces to notify about; empty: all")
 	f.StringSliceVar(&c.Specs, "notify-specs", nil, "`names` of the specifications to notify about; empty: all")
 	cli.DurationVar(f, &c.Every, "notify-every", webhook.DefaultEvery, "`time` between messages about something that continues")

@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -15,9 +16,20 @@ import (
 type leftOutSteps struct {
 	req      *spexv1.ListDeviationsRequest
 	versions map[fsm.SpecKey]reader
+	// learned has parts for the deviations that a learning model took. They can only be counted after the tallies.
+	learned []*spexv1.DeviationInfo
 }
 
-func (l leftOutSteps) count(d fsm.DeviationCount) {
+func (l *leftOutSteps) count(d fsm.DeviationCount) {
+	if d.WhileLearning {
+		t := d.Transition
+		l.learned = append(l.learned, &spexv1.DeviationInfo{
+			Spec: d.Spec.Name, SpecVersion: d.Spec.Version, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To},
+			Verdict: d.Verdict, RunViolation: &typesv1.RunViolation{WhileLearning: true}, Count: d.Steps, Withdrawn: d.Withdrawn,
+			Course: triage.Spread(d.Course, l.req.GetPeriods()), LastStoredTime: triage.Timestamp(d.LastStored),
+		})
+		return
+	}
 	r, known := l.versions[d.Spec]
 	if !known {
 		r = reader{req: l.req, checked: map[string]*spexv1.Checked{}}
@@ -32,7 +44,7 @@ func (l leftOutSteps) count(d fsm.DeviationCount) {
 }
 
 // checked returns the counts of the versions that are not deleted.
-func (l leftOutSteps) checked(catalog *fsm.Catalog) (list []*spexv1.Checked) {
+func (l *leftOutSteps) checked(catalog *fsm.Catalog) (list []*spexv1.Checked) {
 	for key, r := range l.versions {
 		if !catalog.Deleted(key) {
 			list = slices.AppendSeq(list, maps.Values(r.checked))

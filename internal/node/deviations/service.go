@@ -81,7 +81,7 @@ func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) 
 	got := s.Ask(ctx, req)
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
-	f := triage.Findings{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList()}
+	f := triage.Findings{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}
 	f.KnowsDoubts = len(got.Failures) == 0 && s.Catalog.Cluster().FeatureLevel >= feature.Accounts
 	for _, a := range answers {
 		f.Accounts = append(f.Accounts, a.GetAccounts()...)

@@ -60,9 +60,10 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 		backupTime: r.shard.Restored().GetTimeUnixNano(), restored: map[ledger.Key]*spexv1.DeviationInfo{},
 	}
 	horizon := catalog.Horizon()
+	age := catalog.Settings().WithDefaults().SettleTime
 	for _, name := range r.settledSpecs(catalog) {
 		key := fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: name}
-		until := settle.Until(now, horizon.Of(key), r.shard.MissingSince(key, now, settle.Quiet))
+		until := settle.Until(now, age, horizon.Of(key), r.shard.MissingSince(key, now, min(age, settle.Quiet)))
 		r.of(name).SettledUntil = timestamppb.New(until)
 		y.until[name], y.oldest = until.UnixNano(), min(y.oldest, until.UnixNano())
 	}

@@ -15,7 +15,9 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rollout"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -33,7 +35,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	if req.GetPeriods() == nil { // a node of an earlier release asks
 		return resp
 	}
-	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}}
+	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}, tallied: map[ledger.Key]stepCount{}}
 	resp.Summary = &spexv1.DeviationSummary{}                               // tells this response from that of an earlier release
 	if req.GetWithDue() && shard.Unreported(now, horizonOf(catalog, req)) { // before the ledger, which has all that is not due
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Due})
@@ -46,12 +48,13 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	}
 	var listed []*ledger.Entry
 	accounts := triage.Accounts{}
+	refusalsSettled := now.Add(-settle.ForRefusals(catalog.Settings().SettleTime))
 	for _, e := range entries {
 		switch _, isOutcome := e.Outcome(); {
 		case isOutcome && e.Count > 0 && (Decisions{catalog}).DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last)):
 		case isOutcome:
 			accounts.Take(e)
-			if part := triage.OutcomePart(e, now); part != nil {
+			if part := triage.OutcomePart(e, refusalsSettled); part != nil {
 				resp.BlindSpots = append(resp.BlindSpots, part)
 			}
 		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
@@ -64,12 +67,16 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
 				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count - min(e.Count, e.Withdrawn),
 				Example: r.occurrence(e.Example()), Action: e.Example().GetFinding().GetAction(), Occurrences: r.cases(e),
+				Reason: typesv1.UncheckedReason(e.Reason).String(),
 			})
 		}
 	}
 	resp.Accounts = accounts.Sorted()
 	r.addParts(catalog, resp, r.withExamples(listed), most)
 	r.countSteps(catalog, resp, now)
+	for _, d := range leftOut.learned {
+		r.countPart(catalog, d)
+	}
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	if req.GetSettling() != nil {
 		r.settle(catalog, resp, now, lastReport)
@@ -101,6 +108,19 @@ type reader struct {
 	shard   *fsm.Shard
 	req     *spexv1.ListDeviationsRequest
 	checked map[string]*spexv1.Checked
+	// tallied has the steps of each transition that the tallies have counted. Its keys have no version.
+	tallied map[ledger.Key]stepCount
+}
+
+// stepCount counts steps, of which inTime came in the time of the request.
+type stepCount struct{ all, inTime uint64 }
+
+func (c stepCount) without(o stepCount) stepCount {
+	return stepCount{c.all - min(c.all, o.all), c.inTime - min(c.inTime, o.inTime)}
+}
+
+func talliedKey(name string, t *typesv1.Transition) ledger.Key {
+	return ledger.Key{Spec: name, Transition: model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}
 }
 
 // doubts returns the parts about the instances that are in doubt now.
@@ -192,7 +212,7 @@ func happened(report *statev1.ReportRecord) *timestamppb.Timestamp {
 
 func (r reader) of(name string) *spexv1.Checked {
 	if r.checked[name] == nil {
-		r.checked[name] = &spexv1.Checked{Spec: name}
+		r.checked[name] = &spexv1.Checked{Spec: name, Beginnings: new(uint64)}
 	}
 	return r.checked[name]
 }
@@ -205,7 +225,9 @@ func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResp
 			first.Version = catalog.FirstVersion(first)
 			for _, t := range r.shard.Tallies(first, ranged, now) {
 				if action := t.GetTransition().GetAction(); action != spec.Internal {
-					r.add(first.Name, action, t.GetCount(), r.inTime(t, now), t.GetLastTime())
+					steps := stepCount{t.GetCount(), r.inTime(t, now)}
+					r.tallied[talliedKey(first.Name, t.GetTransition())] = steps
+					r.add(first.Name, action, steps.all, steps.inTime, t.GetLastTime())
 					r.owe(first.Name, action, t.GetWithdrawn())
 				}
 			}
@@ -225,13 +247,16 @@ func (r reader) add(name, action string, all, inTime uint64, last int64) {
 	if last > api.UnixNanos(c.LastStepTime) {
 		c.LastStepTime = triage.Timestamp(last)
 	}
+	var steps uint64
+	if r.req.GetSince() == nil && r.req.GetUntil() == nil {
+		steps = all
+	} else if last >= api.UnixNanos(r.req.GetSince()) {
+		steps = inTime
+	}
+	c.Steps += steps
 	if action == spec.Initialisation {
 		c.Instances += all
-	}
-	if r.req.GetSince() == nil && r.req.GetUntil() == nil {
-		c.Steps += all
-	} else if last >= api.UnixNanos(r.req.GetSince()) {
-		c.Steps += inTime
+		*c.Beginnings += steps
 	}
 }
 
@@ -250,9 +275,24 @@ func (r reader) countPart(catalog *fsm.Catalog, d *spexv1.DeviationInfo) {
 	all, last := triage.Seen(d)
 	counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
 	if counted && !(Decisions{catalog}).ofDeleted(fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: d.Spec, Version: d.SpecVersion}, last) {
-		r.add(d.Spec, d.GetTransition().GetAction(), all, sumOf(d.Course), last)
+		steps := r.untallied(d, stepCount{all, sumOf(d.Course)})
+		r.add(d.Spec, d.GetTransition().GetAction(), steps.all, steps.inTime, last)
 		r.owe(d.Spec, d.GetTransition().GetAction(), d.Withdrawn+d.WithdrawnConsequences)
 	}
+}
+
+// untallied returns the steps of a part that no tally has counted. A learning model tallies a forbidden step too.
+func (r reader) untallied(d *spexv1.DeviationInfo, steps stepCount) stepCount {
+	if !d.GetRunViolation().GetWhileLearning() {
+		return steps
+	}
+	if d.GetVerdict() == typesv1.Verdict_VERDICT_OK { // no sealed model has judged any of them
+		return stepCount{}
+	}
+	key := talliedKey(d.Spec, d.GetTransition())
+	tallied := r.tallied[key]
+	r.tallied[key] = tallied.without(steps) // the parts of all versions share one tally
+	return steps.without(tallied)
 }
 
 func sumOf(course []int64) uint64 {

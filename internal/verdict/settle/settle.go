@@ -19,20 +19,24 @@ import (
 
 const (
 	// Quiet is how long no step from before a finding must have arrived. It covers the pauses between the retries of clients.
+	// It is also the default of the setting settle_time.
 	Quiet = 10 * time.Second
 	// Longest is the age at which a finding has settled in any case: a source may be gone, and a slow clock makes a backlog without an end.
 	Longest = 5 * time.Minute
 )
 
 // Until returns the time up to which the findings that a shard has stored have settled. missing has the times, in Unix nanoseconds,
-// from which on steps may still be on their way: watermarks, and the event times of steps that have just arrived.
-func Until(now time.Time, missing ...int64) time.Time {
-	until := now.Add(-Quiet).UnixNano()
+// from which on steps may still be on their way: watermarks, and the event times of steps that have just arrived. age is the settle_time.
+func Until(now time.Time, age time.Duration, missing ...int64) time.Time {
+	until := now.Add(-age).UnixNano()
 	for _, at := range missing {
 		until = min(until, at)
 	}
 	return time.Unix(0, max(until, now.Add(-Longest).UnixNano()))
 }
+
+// ForRefusals returns how long a refused step has to come again, given the settle_time. It may wait for a late beginning.
+func ForRefusals(age time.Duration) time.Duration { return max(age, Quiet) }
 
 // AwaitNone returns what asks a list for the settled findings alone.
 func AwaitNone() *spexv1.Settling {

@@ -44,16 +44,6 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 // notRead is the reason of a source that is behind, unless it has just begun to catch up.
 const notRead = "not_read"
 
-// DeadSource returns a source that is stopped, unreadable or far behind, or nil. It passes over the source except.
-func DeadSource(resp *spexv1.ListDeviationsResponse, except string) *spexv1.BlindSpot {
-	for _, b := range resp.GetBlindSpots() {
-		if b.GetKind() == SourceBehind && b.GetReason() == notRead && b.GetSource() != except {
-			return b
-		}
-	}
-	return nil
-}
-
 // sourcesLeavingOut has a blind spot for each source that leaves some records out.
 func sourcesLeavingOut(marks []*statev1.Watermark) (list []*spexv1.BlindSpot) {
 	for _, w := range marks {

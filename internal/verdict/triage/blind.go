@@ -71,17 +71,22 @@ func (f Findings) checked() []*spexv1.Checked {
 	sums := map[string]*spexv1.Checked{}
 	for name, s := range f.Specs {
 		if len(s.Versions) > 0 {
-			sums[name] = &spexv1.Checked{Spec: name, SpecVersion: s.newest().Number}
+			sums[name] = &spexv1.Checked{Spec: name, SpecVersion: s.newest().Number, Beginnings: new(uint64)}
 		}
 	}
 	for _, c := range f.Checked {
 		sum := sums[c.Spec]
 		if sum == nil {
-			sum = &spexv1.Checked{Spec: c.Spec}
+			sum = &spexv1.Checked{Spec: c.Spec, Beginnings: new(uint64)}
 			sums[c.Spec] = sum
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
 		sum.Existing += c.Existing
+		if c.Steps > 0 && c.Beginnings == nil { // a shard of an earlier release
+			sum.Beginnings = nil
+		} else if sum.Beginnings != nil {
+			*sum.Beginnings += c.GetBeginnings()
+		}
 		sum.WithdrawnSteps, sum.WithdrawnInstances = sum.WithdrawnSteps+c.WithdrawnSteps, sum.WithdrawnInstances+c.WithdrawnInstances
 		if c.SettledUntil != nil && (sum.SettledUntil == nil || nanos(c.SettledUntil) < nanos(sum.SettledUntil)) {
 			sum.SettledUntil = c.SettledUntil
@@ -97,6 +102,9 @@ func (f Findings) checked() []*spexv1.Checked {
 	for _, sum := range sums {
 		sum.Steps -= min(sum.Steps, sum.WithdrawnSteps)
 		sum.Instances -= min(sum.Instances, sum.WithdrawnInstances)
+		if sum.Beginnings != nil { // a time range has no withdrawn steps
+			*sum.Beginnings -= min(*sum.Beginnings, sum.WithdrawnInstances, sum.WithdrawnSteps)
+		}
 		sum.WithdrawnSteps, sum.WithdrawnInstances = 0, 0
 		sum.Instances = max(sum.Instances, sum.Existing) // an adopted instance has no initialisation
 	}

@@ -135,6 +135,7 @@ func AllBlindSpots(resp *spexv1.ListDeviationsResponse) []*spexv1.BlindSpot {
 func (f Findings) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, spots []*spexv1.BlindSpot, now time.Time) {
 	for _, b := range spots {
 		identify(b)
+		f.prunedLossOf(b).explain(b)
 		d := AsDeviation(b)
 		d.State = Open
 		if len(b.Marks) > 0 {

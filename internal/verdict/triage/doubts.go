@@ -112,6 +112,9 @@ func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsReques
 	if !ofInstances || asksForThePast || !f.KnowsDoubts {
 		return false
 	}
+	if f.prunedLossOf(b).recurs() {
+		return false
+	}
 	sum := f.doubtsOf(b)
 	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, b.Spec, b.Rule)
 }

@@ -62,6 +62,8 @@ type Findings struct {
 	Uncounted bool
 	// KnowsDoubts is set if all shards have sent their DoubtParts. Otherwise no blind spot ends with its instances.
 	KnowsDoubts bool
+	// SettleTime is the setting of the cluster, or 0 for its default.
+	SettleTime time.Duration
 	// OldCatalog is set if Specs may lack the newest versions and decisions.
 	OldCatalog bool
 	// SpareSteps is set if the caller has no further use for Steps. Then List changes them too, and needs half the memory.

@@ -24,8 +24,8 @@ const shownCases = 20
 
 // OutcomePart returns the part of a blind spot that an entry has, or nil if the outcome makes none. Its total is all that the shard
 // has counted, and its count what has come again since: after a split, these may be on different shards. Its instances are the
-// refused steps that are so young that their clients probably still repeat them.
-func OutcomePart(e *ledger.Entry, now time.Time) *spexv1.BlindSpot {
+// refused steps after the time settled, whose clients probably still repeat them.
+func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Text: e.Detail, Example: &spexv1.Occurrence{}}
 	outcome, _ := e.Outcome()
 	switch name := outcome.String(); {
@@ -46,7 +46,7 @@ func OutcomePart(e *ledger.Entry, now time.Time) *spexv1.BlindSpot {
 	}
 	b.Example.Time = Timestamp(last)
 	for _, step := range e.Awaited {
-		if outcome.IsRefusal() && now.Sub(time.Unix(0, step.At)) < settle.Quiet {
+		if outcome.IsRefusal() && time.Unix(0, step.At).After(settled) {
 			b.Instances++
 		}
 	}
@@ -93,6 +93,17 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.UnknownValue.String():   {"read %s with a value that no step of its mapping knows", "record", "Restart ingest after you have changed the mapping; for a file or a topic, with --read-again."},
 	ledger.RivalColumn.String():    {"read %s with a guessed column", "case", "A replay of the same log with the right option clears this line. If the guess was wrong, give another --prefix, and mark the deviations of the first replay as fixed."},
 	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
+}
+
+// IsLoss reports whether a blind spot counts steps that were refused or dropped, or records that could not become steps.
+func IsLoss(b *spexv1.BlindSpot) bool {
+	switch b.GetKind() {
+	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, MaybeErased, MaybeRepeated, Unaccounted:
+		return true
+	case SourceLost:
+		return b.GetReason() == ledger.RefusedRecord.String() || b.GetReason() == ledger.BadRecord.String()
+	}
+	return false
 }
 
 const mendRecords = "Mend the records or the mapping. For a file or a topic, 'spex ingest --read-again' then clears this line."
@@ -164,7 +175,7 @@ func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.
 			b.Count, b.LastTime = b.Count-young, nil
 		default:
 			text := "Refused steps may still come again: try again in a moment."
-			list = append(list, &spexv1.BlindSpot{Kind: Unsettled, Spec: b.Spec, Reporter: b.Reporter, Reason: b.Reason, Since: timestamppb.New(now.Add(settle.Quiet)), Text: text})
+			list = append(list, &spexv1.BlindSpot{Kind: Unsettled, Spec: b.Spec, Reporter: b.Reporter, Reason: b.Reason, Since: timestamppb.New(now.Add(settle.ForRefusals(f.SettleTime))), Text: text})
 		}
 		if b.Count == 0 || b.LastTime != nil && nanos(b.LastTime) < nanos(req.GetSince()) {
 			continue

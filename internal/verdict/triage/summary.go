@@ -58,27 +58,13 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	}
 	s.Headline = strings.Join(clauses, "; ")
 
-	switch dead := DeadSource(resp, ""); {
-	case s.Failing > 0:
-		s.Gate = wording.Count(s.Failing, "deviation") + " open or back"
-	case incomplete != nil:
-		s.Gate = "the list is not complete. " + incomplete.Text
-	case s.NothingChecked:
-		s.Gate = "nothing was checked: " + why
-	case dead != nil:
-		s.Gate = DeadSourceGate(dead)
-	}
 	if s.NothingChecked {
-		s.UncheckedGate = s.Gate
-	} else if len(resp.BlindSpots) > 0 {
-		s.UncheckedGate = "not everything was checked: " + strings.Join(unseen(resp.BlindSpots, false), "; ")
+		s.Gate = "nothing was checked: " + why // Decide takes the words from here
 	}
+	whole := &spexv1.ListDeviationsResponse{Summary: s, Checked: resp.Checked, BlindSpots: resp.BlindSpots}
+	s.Gate = Decide(Gates{Deviation: true}, Scope{}, whole).Text()
+	s.UncheckedGate = Decide(Gates{Unchecked: true}, Scope{}, whole).Text()
 	return s
-}
-
-// DeadSourceGate says why a gate fails for the result of DeadSource.
-func DeadSourceGate(dead *spexv1.BlindSpot) string {
-	return fmt.Sprintf("the source %q has not been read%s, so deviations may be missing", dead.GetSource(), since(dead))
 }
 
 // found says how many deviations are in each state.

@@ -6642,8 +6642,10 @@ type Checked struct {
 	// Between nodes only: what a shard has withdrawn from steps and instances, and what another shard has counted.
 	WithdrawnSteps     uint64 `protobuf:"varint,1001,opt,name=withdrawn_steps,json=withdrawnSteps,proto3" json:"withdrawn_steps,omitempty"`
 	WithdrawnInstances uint64 `protobuf:"varint,1002,opt,name=withdrawn_instances,json=withdrawnInstances,proto3" json:"withdrawn_instances,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// How many of the steps are beginnings. Absent if a server of an earlier release has counted steps.
+	Beginnings    *uint64 `protobuf:"varint,1100,opt,name=beginnings,proto3,oneof" json:"beginnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Checked) Reset() {
@@ -6756,6 +6758,13 @@ func (x *Checked) GetWithdrawnSteps() uint64 {
 func (x *Checked) GetWithdrawnInstances() uint64 {
 	if x != nil {
 		return x.WithdrawnInstances
+	}
+	return 0
+}
+
+func (x *Checked) GetBeginnings() uint64 {
+	if x != nil && x.Beginnings != nil {
+		return *x.Beginnings
 	}
 	return 0
 }
@@ -10439,7 +10448,10 @@ type ClusterSettings struct {
 	// Whether the cluster splits shards by itself when it has too few for its nodes.
 	AutoSplit bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
 	// The address of a trace, with {trace_id} in place of its id. Empty for no links. It needs feature level 10.
-	TraceUrl      string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	TraceUrl string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	// How long notifications, alerts and gates wait for a late step that withdraws a finding: 1 second to 5 minutes. A change needs
+	// feature level 11.
+	SettleTime    *durationpb.Duration `protobuf:"bytes,1100,opt,name=settle_time,json=settleTime,proto3" json:"settle_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10514,6 +10526,13 @@ func (x *ClusterSettings) GetTraceUrl() string {
 		return x.TraceUrl
 	}
 	return ""
+}
+
+func (x *ClusterSettings) GetSettleTime() *durationpb.Duration {
+	if x != nil {
+		return x.SettleTime
+	}
+	return nil
 }
 
 type GetSettingsRequest struct {
@@ -10615,6 +10634,7 @@ type ChangeSettingsRequest struct {
 	SpecVersions    *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
 	AutoSplit       *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
 	TraceUrl        *string                `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3,oneof" json:"trace_url,omitempty"`
+	SettleTime      *durationpb.Duration   `protobuf:"bytes,1100,opt,name=settle_time,json=settleTime,proto3" json:"settle_time,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -10689,6 +10709,13 @@ func (x *ChangeSettingsRequest) GetTraceUrl() string {
 		return *x.TraceUrl
 	}
 	return ""
+}
+
+func (x *ChangeSettingsRequest) GetSettleTime() *durationpb.Duration {
+	if x != nil {
+		return x.SettleTime
+	}
+	return nil
 }
 
 type ChangeSettingsResponse struct {
@@ -12250,7 +12277,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	" \x01(\tR\rbackInRelease\x12\x1f\n" +
 	"\vassigned_by\x18\v \x01(\tR\n" +
 	"assignedBy\x12?\n" +
-	"\rassigned_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fassignedTime\"\x93\x04\n" +
+	"\rassigned_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\fassignedTime\"\xc8\x04\n" +
 	"\aChecked\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -12263,10 +12290,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bexisting\x18\t \x01(\x04R\bexisting\x12@\n" +
 	"\rsettled_until\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\fsettledUntil\x12(\n" +
 	"\x0fwithdrawn_steps\x18\xe9\a \x01(\x04R\x0ewithdrawnSteps\x120\n" +
-	"\x13withdrawn_instances\x18\xea\a \x01(\x04R\x12withdrawnInstances\x1a:\n" +
+	"\x13withdrawn_instances\x18\xea\a \x01(\x04R\x12withdrawnInstances\x12$\n" +
+	"\n" +
+	"beginnings\x18\xcc\b \x01(\x04H\x00R\n" +
+	"beginnings\x88\x01\x01\x1a:\n" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa6\x05\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
+	"\v_beginnings\"\xa6\x05\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -12628,7 +12659,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vrestored_to\x18\a \x01(\x03R\n" +
 	"restoredTo\x12\x1c\n" +
 	"\trecovered\x18\b \x01(\x03R\trecovered\x12.\n" +
-	"\x04time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x81\x02\n" +
+	"\x04time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xbe\x02\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +
@@ -12638,11 +12669,13 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
 	"\n" +
 	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\x12\x1c\n" +
-	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\"\x14\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\x12;\n" +
+	"\vsettle_time\x18\xcc\b \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"settleTime\"\x14\n" +
 	"\x12GetSettingsRequest\"\x81\x01\n" +
 	"\x13GetSettingsResponse\x124\n" +
 	"\bsettings\x18\x01 \x01(\v2\x18.spex.v1.ClusterSettingsR\bsettings\x124\n" +
-	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\xf3\x02\n" +
+	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\xb0\x03\n" +
 	"\x15ChangeSettingsRequest\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12#\n" +
@@ -12652,7 +12685,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\rspec_versions\x18q \x01(\x04H\x02R\fspecVersions\x88\x01\x01\x12#\n" +
 	"\n" +
 	"auto_split\x18\x8a\x05 \x01(\bH\x03R\tautoSplit\x88\x01\x01\x12!\n" +
-	"\ttrace_url\x18\xe8\a \x01(\tH\x04R\btraceUrl\x88\x01\x01B\x13\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tH\x04R\btraceUrl\x88\x01\x01\x12;\n" +
+	"\vsettle_time\x18\xcc\b \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"settleTimeB\x13\n" +
 	"\x11_report_retentionB\r\n" +
 	"\v_tombstonesB\x10\n" +
 	"\x0e_spec_versionsB\r\n" +
@@ -13232,95 +13267,97 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	102, // 229: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
 	137, // 230: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
 	158, // 231: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	105, // 232: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	105, // 233: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	158, // 234: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	105, // 235: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 236: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	158, // 237: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	110, // 238: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	110, // 239: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	110, // 240: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	111, // 241: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	102, // 242: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 243: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	158, // 244: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	124, // 245: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 246: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 247: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 248: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 249: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	28,  // 250: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	33,  // 251: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	35,  // 252: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	38,  // 253: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 254: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	40,  // 255: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 256: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	42,  // 257: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	44,  // 258: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	46,  // 259: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	49,  // 260: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	51,  // 261: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	54,  // 262: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	59,  // 263: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	62,  // 264: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	64,  // 265: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	66,  // 266: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	77,  // 267: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	80,  // 268: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	82,  // 269: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	87,  // 270: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	96,  // 271: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	103, // 272: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	106, // 273: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	108, // 274: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	112, // 275: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	114, // 276: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	116, // 277: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	118, // 278: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	120, // 279: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	122, // 280: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 281: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 282: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 283: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 284: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	32,  // 285: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	34,  // 286: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	37,  // 287: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	39,  // 288: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 289: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	41,  // 290: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	24,  // 291: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	43,  // 292: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	45,  // 293: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	48,  // 294: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	50,  // 295: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	53,  // 296: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	55,  // 297: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	61,  // 298: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	63,  // 299: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	65,  // 300: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	92,  // 301: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	79,  // 302: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	81,  // 303: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	84,  // 304: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	91,  // 305: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	100, // 306: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	104, // 307: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	107, // 308: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	109, // 309: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	113, // 310: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	115, // 311: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	117, // 312: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	119, // 313: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	121, // 314: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	123, // 315: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	281, // [281:316] is the sub-list for method output_type
-	246, // [246:281] is the sub-list for method input_type
-	246, // [246:246] is the sub-list for extension type_name
-	246, // [246:246] is the sub-list for extension extendee
-	0,   // [0:246] is the sub-list for field type_name
+	158, // 232: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	105, // 233: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	105, // 234: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	158, // 235: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	158, // 236: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	105, // 237: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 238: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	158, // 239: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	110, // 240: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	110, // 241: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	110, // 242: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	111, // 243: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	102, // 244: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 245: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	158, // 246: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	124, // 247: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 248: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 249: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 250: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 251: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	28,  // 252: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	33,  // 253: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	35,  // 254: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	38,  // 255: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 256: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	40,  // 257: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 258: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	42,  // 259: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	44,  // 260: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	46,  // 261: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	49,  // 262: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	51,  // 263: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	54,  // 264: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	59,  // 265: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	62,  // 266: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	64,  // 267: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	66,  // 268: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	77,  // 269: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	80,  // 270: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	82,  // 271: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	87,  // 272: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	96,  // 273: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	103, // 274: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	106, // 275: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	108, // 276: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	112, // 277: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	114, // 278: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	116, // 279: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	118, // 280: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	120, // 281: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	122, // 282: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 283: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 284: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 285: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 286: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	32,  // 287: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	34,  // 288: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	37,  // 289: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	39,  // 290: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 291: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	41,  // 292: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	24,  // 293: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	43,  // 294: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	45,  // 295: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	48,  // 296: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	50,  // 297: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	53,  // 298: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	55,  // 299: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	61,  // 300: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	63,  // 301: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	65,  // 302: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	92,  // 303: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	79,  // 304: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	81,  // 305: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	84,  // 306: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	91,  // 307: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	100, // 308: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	104, // 309: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	107, // 310: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	109, // 311: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	113, // 312: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	115, // 313: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	117, // 314: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	119, // 315: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	121, // 316: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	123, // 317: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	283, // [283:318] is the sub-list for method output_type
+	248, // [248:283] is the sub-list for method input_type
+	248, // [248:248] is the sub-list for extension type_name
+	248, // [248:248] is the sub-list for extension extendee
+	0,   // [0:248] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13346,6 +13383,7 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Delete)(nil),
 	}
 	file_spex_v1_spex_proto_msgTypes[42].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[61].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[69].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[89].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[98].OneofWrappers = []any{}

@@ -198,6 +198,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
 			before, outOfOrder = view.Standing{}, max(outOfOrder, standing.Unchecked(triage.OutOfOrder))
 		}
+		if summary.Refused > 0 && !o.readAgain { // a second reading replaces steps, so the counts need not grow
+			standing.RefusedSince = &before
+		}
 		if standing.Knows(ledger.UnknownValue) {
 			summary.UnknownValues = 0 // a line without a mark still fails the gate of its list
 		}

@@ -74,8 +74,6 @@ type standing struct {
 	list      *spexv1.ListDeviationsResponse
 	// open has the instances that still have time for something.
 	open map[awaited][]string
-	// advanced has the specifications with an instance that took a step after its beginning or its adoption.
-	advanced map[string]bool
 }
 
 // awaited names the deadline of a rule, or the timeout of a state.
@@ -109,7 +107,7 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 
 // readNamespace does not wait for findings to settle: the command has ended, so no late step can come.
 func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
-	s := standing{namespace: a.Namespace(), open: map[awaited][]string{}, advanced: map[string]bool{}}
+	s := standing{namespace: a.Namespace(), open: map[awaited][]string{}}
 	c, err := n.dial(ctx, s.namespace)
 	if err != nil {
 		return s, err
@@ -119,9 +117,6 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 	for in, err := range c.List(ctx, client.ListFilter{PageSize: client.MaxPage}) {
 		if err != nil {
 			return s, err
-		}
-		if in.GetSeq() > 1 {
-			s.advanced[in.GetSpec()] = true
 		}
 		for _, deadline := range view.OpenDeadlines(in) {
 			key := awaited{in.GetSpec(), fmt.Sprintf("the deadline of rule %q", deadline.Rule)}

@@ -54,8 +54,16 @@ func (r resultJSON) verdict() error {
 	return cli.AnswerNo("not passed, for %d reasons. The first: %s", len(failing), failing[0].Text)
 }
 
-// judge decides what fails the run.
+// scope is what the gates of a run are about. A rule that never ran only says that the tests lack a case.
+var scope = triage.Scope{
+	Tests: true, Notes: []string{triage.RuleNeverRan},
+	NoTransition: "nothing was checked (beginnings do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'",
+}
+
+// judge returns the lines of the result.
 func (o *Options) judge(all []standing) (findings []findingJSON) {
+	lists := cli.MapSlice(all, func(s standing) *spexv1.ListDeviationsResponse { return s.list })
+	reasons := triage.Decide(triage.Gates(o.gates), scope, lists...)
 	checked := false
 	for _, s := range all {
 		add := func(kind, spec, name, text string, fails bool) {
@@ -63,45 +71,23 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 		}
 		for _, d := range s.list.GetList() {
 			text := fmt.Sprintf("%s (%d in all, last by %q)", cmp.Or(d.GetExplanation(), d.GetTitle()), d.GetCount(), d.GetLastInstance())
-			add(kindDeviation, d.GetSpec(), d.GetTitle(), text, o.gates.Deviation && d.GetFails())
+			add(kindDeviation, d.GetSpec(), d.GetTitle(), text, reasons.HasDeviation(d))
 		}
-		learning := map[string]bool{}
 		for _, b := range s.list.GetBlindSpots() {
-			if b.GetKind() == triage.Learning {
-				learning[b.GetSpec()] = true
-			}
-			// A held step would be lost, which is a deviation.
-			hidesDeviation := b.GetKind() == triage.Held || b == triage.Incomplete(s.list) || b == triage.DeadSource(s.list, "")
-			fails := o.gates.Unchecked && !isNote(b)
-			if hidesDeviation {
-				fails = o.gates.Any()
-			}
 			name := strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason()))
-			add(kindUnchecked, b.GetSpec(), name, b.GetText(), fails)
+			add(kindUnchecked, b.GetSpec(), name, b.GetText(), reasons.HasBlindSpot(b))
 		}
-		for _, c := range s.list.GetChecked() {
-			if s.tookSteps(c) && !learning[c.GetSpec()] {
-				checked = true
-				add(kindChecked, c.GetSpec(), "steps were checked", cli.Plural(c.GetSteps(), "step"), false)
-			}
+		for _, c := range scope.Checked(s.list) {
+			checked = true
+			add(kindChecked, c.GetSpec(), "steps were checked", cli.Plural(c.GetSteps(), "step"), false)
 		}
 		findings = append(findings, o.openDeadlines(s)...)
 	}
 	if !checked {
-		const text = "nothing was checked (beginnings do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'"
-		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: text, Fails: o.gates.Any()})
+		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: scope.NoTransition, Fails: reasons.Idle() != ""})
 	}
 	return findings
 }
-
-// tookSteps reports whether a specification had more than beginnings: tests whose steps are all refused still begin instances.
-// The counts cover instances that were deleted, and advanced covers those that were adopted.
-func (s standing) tookSteps(c *spexv1.Checked) bool {
-	return c.GetSteps() > c.GetInstances() || s.advanced[c.GetSpec()]
-}
-
-// isNote reports whether a line only says that the tests lack a case.
-func isNote(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.RuleNeverRan }
 
 func (o *Options) openDeadlines(s standing) (findings []findingJSON) {
 	for key, ids := range s.open {
@@ -129,13 +115,13 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 				cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "namespace "+s.namespace))
 			}
 			list := proto.CloneOf(s.list)
-			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, isNote)
+			list.BlindSpots = slices.DeleteFunc(list.BlindSpots, scope.IsNote)
 			for _, b := range list.GetBlindSpots() {
 				b.Marks = nil // the node ends now, so no command can show or mark a line
 			}
 			view.DrawDeviations(w, p, list, true)
 			for _, b := range s.list.GetBlindSpots() {
-				if isNote(b) {
+				if scope.IsNote(b) {
 					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())
 				}
 			}

@@ -86,7 +86,8 @@ func unsettled(resp *spexv1.ListDeviationsResponse) []*spexv1.BlindSpot {
 
 // waits reports whether a list has findings that have not settled, and that one of the gates is about.
 func (g Gates) waits(resp *spexv1.ListDeviationsResponse) bool {
-	return slices.ContainsFunc(unsettled(resp), func(b *spexv1.BlindSpot) bool { return g.Unchecked || b.GetTotal() > 0 })
+	refusalsDecide := triage.AllRefused(resp) && !resp.GetSummary().GetNothingChecked() // their clients may still repeat them
+	return slices.ContainsFunc(unsettled(resp), func(b *spexv1.BlindSpot) bool { return g.Unchecked || refusalsDecide || b.GetTotal() > 0 })
 }
 
 // List is ListDeviations for a command that fails by the whole list. With a gate, it waits until settled findings decide that.

@@ -17,7 +17,7 @@ import (
 )
 
 // Gates are the flags by which a command fails for the list of deviations.
-type Gates struct{ Deviation, Unchecked bool }
+type Gates triage.Gates
 
 // Flags adds the flags to a command.
 func (g *Gates) Flags(cmd *cobra.Command) {
@@ -28,7 +28,7 @@ func (g *Gates) Flags(cmd *cobra.Command) {
 // Any reports whether a gate is asked for.
 func (g Gates) Any() bool { return g.Deviation || g.Unchecked }
 
-// Check returns the error of a command whose gate fails, or nil. The list has decided that.
+// Check returns the error of a command whose gate fails, or nil. The summary has what triage.Decide says of the whole list.
 func (g Gates) Check(s *spexv1.DeviationSummary) error {
 	switch {
 	case g.Deviation && s.GetGate() != "":
@@ -46,6 +46,8 @@ const standingRows = 10
 type Standing struct {
 	// Source is the source that the command has read itself, if any. It has just stopped, which hides nothing from the command.
 	Source string
+	// RefusedSince is the standing before the command, if steps of the command were refused.
+	RefusedSince *Standing
 
 	specs []string
 	lists []*spexv1.ListDeviationsResponse
@@ -183,41 +185,22 @@ func (s Standing) Fixed(own func(*spexv1.DeviationInfo) bool) *spexv1.DeviationI
 }
 
 // Check returns the error of the first gate that fails. Of the deviations, those count that own accepts: the command has had a part in
-// them. A specification without any step only fails Gates.Deviation if all are so: a source may have nothing for it.
+// them.
 func (s Standing) Check(g Gates, own func(*spexv1.DeviationInfo) bool) error {
-	var idle error
-	checked := false
-	for i, resp := range s.lists {
-		err := g.Check(s.ownSummary(resp, own))
-		if err != nil && len(s.lists) > 1 {
-			err = cli.AnswerNo("%s: %v", s.specs[i], err)
-		}
-		if nothing := resp.GetSummary().GetNothingChecked(); nothing && !g.Unchecked {
-			idle = err
-		} else if checked = true; err != nil {
-			return err
-		}
+	scope := triage.Scope{Own: own, Source: s.Source}
+	if s.RefusedSince != nil {
+		scope.Refused, scope.Before = true, s.RefusedSince.lists
 	}
+	reasons := triage.Decide(triage.Gates(g), scope, s.lists...)
+	// A list that could not be read may have the steps that the others lack.
+	certain := slices.ContainsFunc(reasons, func(r triage.Reason) bool { return r.Deviation != nil || r.BlindSpot != nil })
 	switch {
-	case g.Any() && s.err != nil:
+	case g.Any() && s.err != nil && !certain:
 		return s.err
-	case checked:
+	case len(reasons) == 0:
 		return nil
+	case len(s.lists) > 1 && reasons[0].List != triage.AllLists:
+		return cli.AnswerNo("%s: %s", s.specs[reasons[0].List], reasons.Text())
 	}
-	return idle
-}
-
-// ownSummary returns the summary of a list, with a gate that fails only for the deviations that own accepts.
-func (s Standing) ownSummary(resp *spexv1.ListDeviationsResponse, own func(*spexv1.DeviationInfo) bool) *spexv1.DeviationSummary {
-	all := resp.GetSummary()
-	partial := triage.Incomplete(resp) != nil || resp.GetListTruncated() || resp.GetTruncated()
-	failsOwn := slices.ContainsFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetFails() && own(d) })
-	if partial || failsOwn || all.GetNothingChecked() {
-		return all
-	}
-	summary := &spexv1.DeviationSummary{UncheckedGate: all.GetUncheckedGate()}
-	if dead := triage.DeadSource(resp, s.Source); dead != nil {
-		summary.Gate = triage.DeadSourceGate(dead)
-	}
-	return summary
+	return cli.AnswerNo("%s", reasons.Text())
 }

@@ -4671,9 +4671,11 @@ type Settings struct {
 	// Whether the leader of the catalog splits shards when there are too few for the nodes. From feature level 8 on.
 	AutoSplit bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
 	// From feature level 10 on.
-	TraceUrl      string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TraceUrl string `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	// From feature level 11 on.
+	SettleTimeNanos int64 `protobuf:"varint,1100,opt,name=settle_time_nanos,json=settleTimeNanos,proto3" json:"settle_time_nanos,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -4748,6 +4750,13 @@ func (x *Settings) GetTraceUrl() string {
 	return ""
 }
 
+func (x *Settings) GetSettleTimeNanos() int64 {
+	if x != nil {
+		return x.SettleTimeNanos
+	}
+	return 0
+}
+
 // ChangeSettings changes the settings that are present.
 type ChangeSettings struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -4757,6 +4766,7 @@ type ChangeSettings struct {
 	SpecVersions       *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
 	AutoSplit          *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
 	TraceUrl           *string                `protobuf:"bytes,1000,opt,name=trace_url,json=traceUrl,proto3,oneof" json:"trace_url,omitempty"`
+	SettleTimeNanos    *int64                 `protobuf:"varint,1100,opt,name=settle_time_nanos,json=settleTimeNanos,proto3,oneof" json:"settle_time_nanos,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -4831,6 +4841,13 @@ func (x *ChangeSettings) GetTraceUrl() string {
 		return *x.TraceUrl
 	}
 	return ""
+}
+
+func (x *ChangeSettings) GetSettleTimeNanos() int64 {
+	if x != nil && x.SettleTimeNanos != nil {
+		return *x.SettleTimeNanos
+	}
+	return 0
 }
 
 // RetireSpecification begins to retire a version of a specification that has enough
@@ -7739,7 +7756,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"placements\x12.\n" +
 	"\x05slots\x18\b \x03(\v2\x18.spex.state.v1.SlotRangeR\x05slots\x123\n" +
 	"\bsettings\x18n \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\x12)\n" +
-	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\xea\x01\n" +
+	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\x97\x02\n" +
 	"\bSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x120\n" +
 	"\x14request_window_nanos\x18o \x01(\x03R\x12requestWindowNanos\x12\x1e\n" +
@@ -7749,7 +7766,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
 	"\n" +
 	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\x12\x1c\n" +
-	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\"\xfa\x02\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tR\btraceUrl\x12+\n" +
+	"\x11settle_time_nanos\x18\xcc\b \x01(\x03R\x0fsettleTimeNanos\"\xc2\x03\n" +
 	"\x0eChangeSettings\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x125\n" +
 	"\x14request_window_nanos\x18o \x01(\x03H\x01R\x12requestWindowNanos\x88\x01\x01\x12#\n" +
@@ -7759,14 +7777,16 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\rspec_versions\x18q \x01(\x04H\x03R\fspecVersions\x88\x01\x01\x12#\n" +
 	"\n" +
 	"auto_split\x18\x8a\x05 \x01(\bH\x04R\tautoSplit\x88\x01\x01\x12!\n" +
-	"\ttrace_url\x18\xe8\a \x01(\tH\x05R\btraceUrl\x88\x01\x01B\x13\n" +
+	"\ttrace_url\x18\xe8\a \x01(\tH\x05R\btraceUrl\x88\x01\x01\x120\n" +
+	"\x11settle_time_nanos\x18\xcc\b \x01(\x03H\x06R\x0fsettleTimeNanos\x88\x01\x01B\x13\n" +
 	"\x11_report_retentionB\x17\n" +
 	"\x15_request_window_nanosB\r\n" +
 	"\v_tombstonesB\x10\n" +
 	"\x0e_spec_versionsB\r\n" +
 	"\v_auto_splitB\f\n" +
 	"\n" +
-	"_trace_url\"A\n" +
+	"_trace_urlB\x14\n" +
+	"\x12_settle_time_nanos\"A\n" +
 	"\x13RetireSpecification\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\"K\n" +
 	"\tSlotRange\x12\x14\n" +

@@ -1,0 +1,66 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A step that comes after its instance was pruned adopts the instance again, without its totals. That instance is soon pruned too,
+// but the cause stays. Spex keeps nothing of a pruned instance for long, so it can only tell that pruning may be the cause.
+
+// prunedLoss is about the instances for which a rule lacked its totals. It is zero if pruning cannot be the cause.
+type prunedLoss struct {
+	instances uint64
+	retention time.Duration
+}
+
+func (l prunedLoss) recurs() bool { return l.instances > 1 }
+
+// prunedLossOf counts only the versions that have the rule of a blind spot as it stands.
+func (f Findings) prunedLossOf(b *spexv1.BlindSpot) prunedLoss {
+	if b.Kind != RuleUnchecked {
+		return prunedLoss{}
+	}
+	s := f.Specs[b.Spec]
+	var instances uint64
+	var last int64
+	for _, part := range f.BlindSpots {
+		same := part.Kind == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
+		lacksTotals := part.Reason == typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS.String()
+		if same && lacksTotals && s.keepsRule(part.SpecVersion, b.Rule) {
+			instances += part.Count
+			last = max(last, nanos(part.Example.GetTime()))
+		}
+	}
+	for _, v := range s.Versions {
+		retention := v.Definition.GetPruneTimeout().AsDuration()
+		if instances > 0 && retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last)) {
+			return prunedLoss{instances, retention}
+		}
+	}
+	return prunedLoss{}
+}
+
+// keepsRule reports whether the newest version has a rule of another version unchanged.
+func (s Spec) keepsRule(version uint64, name string) bool {
+	kept := func(r *typesv1.Rule) bool { return r.GetName() == name && HasRule(s.newest().Definition, r) }
+	return slices.ContainsFunc(s.Versions, func(v *Version) bool {
+		return v.Number == version && slices.ContainsFunc(v.Definition.GetRules(), kept)
+	})
+}
+
+// explain names the retention in a blind spot that has its remedy.
+func (l prunedLoss) explain(b *spexv1.BlindSpot) {
+	if l.instances > 0 {
+		b.Text += fmt.Sprintf(" Steps may have come after their instances were pruned, by a prune_timeout of %s.", spec.FormatDuration(l.retention))
+	}
+	if l.recurs() {
+		b.Remedy = "This has happened more than once, so the line does not end with its instances. " +
+			"Raise prune_timeout above the longest pause between two steps, and migrate. Then mark the line fixed, or else known."
+	}
+}

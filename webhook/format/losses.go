@@ -1,0 +1,26 @@
+package format
+
+import (
+	"fmt"
+	"strings"
+)
+
+// lossTitle is the title of a message about refused or dropped steps. A step of an unknown instance has no specification.
+func lossTitle(m *Message, spec string, show func(string) string) string {
+	switch {
+	case m.Spec != "":
+		return spec + ": steps were not checked"
+	case m.Namespace != "":
+		return "Steps were not checked in the namespace " + show(m.Namespace)
+	}
+	return "More steps were not checked"
+}
+
+// lossText has the words of the list, which count the steps of all time.
+func lossText(m *Message, show func(string) string) string {
+	text := fmt.Sprintf("%s New: %d.", show(m.Explanation), m.NewCount)
+	if m.Instance != "" {
+		text += " The last one was of " + show(m.Instance) + "."
+	}
+	return strings.TrimSpace(text)
+}
