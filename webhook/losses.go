@@ -10,8 +10,10 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/webhook/digest"
 )
@@ -121,6 +123,12 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		if !triage.IsLoss(line) {
 			continue
 		}
+		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) {
+			if before != nil { // its steps are still new at the next reading
+				counts[line.GetId()] = before[line.GetId()]
+			}
+			continue
+		}
 		loss := digest.Loss{Namespace: namespace, Line: line}
 		if before != nil {
 			loss.Added = line.GetCount() - min(line.GetCount(), before[line.GetId()])
@@ -128,6 +136,19 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		losses = append(losses, loss)
 	}
 	return losses, counts
+}
+
+// awaitsSource reports whether the steps of a line may only wait for beginnings that a source brings late. A new line waits for
+// one more reading, since a source may have caught up just now.
+func awaitsSource(list *spexv1.ListDeviationsResponse, line *spexv1.BlindSpot, readBefore bool, now time.Time) bool {
+	if line.GetReason() != ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND).String() {
+		return false
+	}
+	hasSource := slices.ContainsFunc(list.GetAccounts(), func(a *spexv1.Account) bool { return ledger.SourceOf(a.GetReporter()) != "" })
+	behind := slices.ContainsFunc(list.GetBlindSpots(), func(b *spexv1.BlindSpot) bool {
+		return b.GetKind() == triage.SourceBehind && now.Sub(b.GetSince().AsTime()) < settle.Longest
+	})
+	return behind || hasSource && !readBefore
 }
 
 // takeLosses gives lines to the digest, unless nobody is told about them.

@@ -113,6 +113,20 @@ func TestRefusedStepsAreNotified(t *testing.T) {
 	})
 }
 
+func TestARefusalWaitsForASourceThatIsBehind(t *testing.T) {
+	inDepot(t, 1, 0, func(d depot) {
+		stopped := &spexv1.SetWatermarkRequest{Source: "db", Specs: []string{"parcel"}, ReadUntil: timestamppb.New(time.Now().Add(-4 * time.Minute))}
+		if _, err := d.cl.SetWatermark(d.Context(), stopped); err != nil {
+			d.Fatal(err)
+		}
+		d.packsUnknown("a")
+		time.Sleep(50 * time.Second)
+		d.wantMessages()
+		time.Sleep(30 * time.Second)
+		d.wantMessages("not_checked a 1")
+	})
+}
+
 func TestAFailedMessageAboutRefusalsDelaysNoDeviation(t *testing.T) {
 	inDepot(t, 1, 0, func(d depot) {
 		d.hook.answer(http.StatusInternalServerError)
