@@ -216,5 +216,5 @@ func refusesTransitions(b *spexv1.BlindSpot) bool {
 	case SourceLost:
 		return b.GetReason() == ledger.RefusedRecord.String()
 	}
-	return b.GetKind() == Dropped || b.GetKind() == NeverBegun
+	return b.GetKind() == Dropped || b.GetKind() == NeverBegun || b.GetKind() == BeginningLost
 }

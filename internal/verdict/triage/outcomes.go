@@ -98,7 +98,7 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 // IsLoss reports whether a blind spot counts steps that were refused or dropped, or records that could not become steps.
 func IsLoss(b *spexv1.BlindSpot) bool {
 	switch b.GetKind() {
-	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, MaybeErased, MaybeRepeated, Unaccounted:
+	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, MaybeErased, MaybeRepeated, Unaccounted:
 		return true
 	case SourceLost:
 		return b.GetReason() == ledger.RefusedRecord.String() || b.GetReason() == ledger.BadRecord.String()
