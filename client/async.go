@@ -162,4 +162,10 @@ func (c *Client) TransitionAsync(ctx context.Context, id, action, state string, 
 // and Async.OnError receive them. If ctx ends first, the error says what the calls wait for. Without
 // Async.Dir and without a deadline in ctx, Flush gives up when calls have to wait and none has ended for
 // Options.Timeout. They stay queued.
-func (c *Client) Flush(ctx context.Context) error { return c.async.flush(ctx) }
+func (c *Client) Flush(ctx context.Context) error {
+	if err := c.async.flush(ctx); err != nil {
+		return err
+	}
+	c.async.dropped.tell(ctx, time.Now())
+	return nil
+}

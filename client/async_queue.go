@@ -43,8 +43,9 @@ type asyncQueue struct {
 	ctx context.Context
 	// room has one element for each call without an answer, when there is no spool.
 	room    chan struct{}
-	spool   *spool.Spool // nil without a directory
-	refused *refusedFile // nil without a directory
+	spool   *spool.Spool  // nil without a directory
+	refused *refusedFile  // nil without a directory
+	dropped *droppedCalls // nil for an engine in this process
 	outage  outage
 
 	mu     sync.Mutex // guards the fields below
@@ -157,6 +158,7 @@ func (q *asyncQueue) take(ctx context.Context, sc stepCall) (_ *asyncChain, err 
 		}
 	}
 	q.count.HandedOver++
+	q.dropped.queued(sc)
 	sc.chain(ctx)
 	return q.putLocked(sc.key(), call), nil
 }

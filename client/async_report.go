@@ -47,6 +47,7 @@ type notTaken struct {
 func (q *asyncQueue) notTakenLocked(call stepCall, err error) error {
 	if err == ErrFull {
 		q.count.Full++
+		q.dropped.add(call, true)
 	}
 	if q.closed || len(q.unheard) >= q.opts.Buffer {
 		return err

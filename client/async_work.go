@@ -94,6 +94,9 @@ func (q *asyncQueue) settle(chain *asyncChain, sc stepCall, resp *spexv1.StepRes
 		if err := q.keepRefused(chain, e); err != nil {
 			return q.setAside(chain, err)
 		}
+		if skip {
+			q.dropped.addSkipped(sc, e.Reason)
+		}
 	}
 	if err = q.callHandler(sc, resp, err); skip || err != nil && isDeviation(err) {
 		err = nil

@@ -97,10 +97,12 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c.clock = newOwnClock(opts.now, alarm)
 	c.home = home{c: c, changed: signal.NewWake()}
 	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)
+	c.async.dropped = newDroppedCalls(c)
 	if err := c.async.open(opts.Logger, c.home.open); err != nil {
 		c.cancel()
 		return nil, errors.Join(err, p.close())
 	}
+	c.background.Go(func() { c.async.dropped.tellAll(c.ctx) })
 	if opts.Async.Dir != "" {
 		c.background.Go(c.home.save)
 	} else {

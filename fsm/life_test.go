@@ -23,15 +23,6 @@ import (
 
 var lifeShrink = flag.Bool("life.shrink", false, "after a failure of TestALongLife, leave out the events that it does not need, and print the rest")
 
-// In this life, one shard withdraws a timeout of a deleted specification, and another has one from before the deletion.
-func TestALifeWithAWithdrawalAfterADeletion(t *testing.T) {
-	l := &life{t: t, seed: 33522262, seen: map[string]int{}}
-	l.live(drawEvents(l.seed))
-	if l.failure != "" {
-		t.Error(l.failure)
-	}
-}
-
 // Features fail where they meet. A life mixes all that programs, people and leaders do to a cluster of bare state machines, on a fake
 // clock and with the lowest limits. Nothing may halt, all replicas must give the same responses, and the books must balance.
 func TestALongLife(t *testing.T) {

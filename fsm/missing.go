@@ -66,7 +66,8 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 	default:
 		return
 	}
-	if m.record(KeyOf(c.GetKey())).instance() != nil && !m.hasCome(c) {
+	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
+	if m.record(KeyOf(c.GetKey())).instance() != nil && (another || !m.hasCome(c)) {
 		m.mark(c, lack.Refused, m.now)
 	}
 }

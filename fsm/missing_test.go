@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/lack"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 func TestWhatAMissingStepExplains(t *testing.T) {
@@ -37,6 +38,7 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"the transition timeout", "errand", "begin; pay t=5s; close t=9s missing=refused; wait", excused, "timeout"},
 		{"a reported transition timeout", "errand", "begin; pay t=5s; wait; close t=9s missing=dropped; wait", excused, ""},
 		{"a reused request id", "rental", "begin; charge n=1 id=1 t=5s; pay id=1 t=10s; close t=20s", excused, "close"},
+		{"one with the same action", "rental", "begin; charge n=1 id=1 t=5s; charge n=2 id=1 t=10s; credit n=3 t=20s", marked, "covered"},
 		{"a step before the beginning", "rental", "pay t=10s missing=dropped; begin; close t=20s", excused, "close"},
 		{"a beginning", "rental", "__initialisation__ missing=dropped; pay id=1 after=__initialisation__; wait", "", "lost_step"},
 		{"nothing for another team", "rental", "begin; pay t=10s only=loan missing=refused; close t=20s", "close", ""},
@@ -160,4 +162,15 @@ func TestACorrectInstanceIsNeverAccused(t *testing.T) {
 			t.Errorf("%s: %q after %s", file, got, r)
 		}
 	}
+}
+
+func TestADryRunKnowsWhatIsMissing(t *testing.T) {
+	w := newTills(t, byName)
+	w.begin("a")
+	dropped := &statev1.RefuseStep{Step: w.command("a", "lock").GetStep(), Missing: lack.Dropped}
+	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: dropped}})
+	w.do(w.command("a", "unlock"))
+	w.want("excused", w.view("a").history.at(2).excused(), "true")
+	_, changes := w.try(byName+"history_limit: 50\n", 10)
+	w.want("changes", changes, "[]")
 }

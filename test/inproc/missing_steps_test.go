@@ -2,6 +2,7 @@ package inproc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/auth/guard"
@@ -71,6 +73,46 @@ func TestWhoMarksAnInstance(t *testing.T) {
 				if unchecked != (name == "writer") || !unchecked && shipped.GetConformance() != client.ConformanceForbidden {
 					t.Errorf("%s, after %.80s: %v, %v", id, loss.body, shipped, err)
 				}
+			}
+		}
+	})
+}
+
+func TestTheGoClientNamesWhatItDrops(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ctx := t.Context()
+		c := singleNode(t, func(*server.Config) {})
+		cl := c.ClientWith(client.Options{Async: client.Async{Buffer: 2}})
+		apply(t, cl, refundable())
+		for _, id := range []string{"behind", "full", "repeated"} {
+			mustInit(t, cl, "sale", id)
+		}
+		queue := func(id, action string, want error, opts ...client.StepOption) {
+			t.Helper()
+			if err := cl.TransitionAsync(ctx, id, action, "", opts...); !errors.Is(err, want) {
+				t.Fatalf("%s of %s: %v, want %v", action, id, err, want)
+			}
+		}
+		c.MustStop(0)
+		queue("behind", "refund", nil, client.WithData(map[string]string{"note": strings.Repeat("x", 5000)}))
+		queue("behind", "pay", nil)
+		queue("full", "pay", client.ErrFull)
+		queue("repeated", "pay", client.ErrFull)
+		c.Relaunch(0)
+		for errors.Is(cl.TransitionAsync(ctx, "repeated", "pay", ""), client.ErrFull) {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err := cl.Flush(ctx); err != nil {
+			t.Fatal(err)
+		}
+		for id, want := range map[string]string{"behind": "[refund refused pay dropped]", "full": "[pay dropped]", "repeated": "[]"} {
+			resp, err := cl.Get(ctx, id)
+			var missing []string
+			for _, m := range resp.GetInstance().GetMissingSteps() {
+				missing = append(missing, m.GetAction(), m.GetReason())
+			}
+			if err != nil || fmt.Sprint(missing) != want {
+				t.Errorf("%s lacks %v, want %s: %v", id, missing, want, err)
 			}
 		}
 	})

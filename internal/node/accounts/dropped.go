@@ -17,6 +17,9 @@ func (r *Refusals) StoreDropped(ctx context.Context, dropped *spexv1.DroppedStep
 	if r.catalog.Cluster().FeatureLevel < feature.Accounts {
 		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "dropped steps are counted from feature level %d on: finish the upgrade of the servers", feature.Accounts)
 	}
+	if dropped.GetCount() == 0 {
+		return nil
+	}
 	counts := Refusal{Namespace: dropped.GetNamespace()}.Counts(ctx, r.catalog)
 	for _, c := range counts {
 		c.Outcome = int32(ledger.Dropped)
