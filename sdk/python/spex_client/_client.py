@@ -17,6 +17,7 @@ from ._clock import uuid7
 from ._context import sender_of, with_cause
 from ._delivery import Delivery
 from ._encoding import encode, text
+from ._missing import name_of
 from ._queue import Entry, Queue
 from ._transport import Endpoints
 from ._types import BeginOptions, Id, SpexError, Stats, StepOptions, Verdict
@@ -113,11 +114,10 @@ class Spex:
         """For tests: raise AssertionError unless each instance exists, was checked and has no deviation."""
         __tracebackhide__ = True  # pytest shows the caller instead
         lines = [] if self.flush() else ["steps have not reached Spex: run the tests under 'spex dev'"]
+        with self._queue.lock:
+            gave_up = self._queue.dropped + self._queue.refused > 0
         for name in map(text, (id, *more)):
-            with self._queue.lock:
-                gap = self._queue.gaps.get(f"{self._namespace}/{name}")
-            transport = self._delivery.new_transport()
-            faults = [f"a step is missing: {gap}"] if gap else faults_of(transport, self._namespace, name)
+            faults = faults_of(self._delivery.new_transport(), self._namespace, name, gave_up)
             lines += [f"{name}: {fault}" for fault in faults]
         if lines:
             raise AssertionError("\n".join(lines))
@@ -143,7 +143,7 @@ class Spex:
         with self._queue.lock:
             self._delivery.stopped.set()
             self._queue.seal()
-            lost = sum(not entry.segment for entry in self._queue.entries)
+            lost = sum(not entry.segment for entry in self._queue.entries if not entry.is_name)
         self._delivery.report_errors()
         if lost:
             self._report(SpexError("TIMEOUT", f"{lost} unsent steps are lost: give the client a directory"))
@@ -186,14 +186,13 @@ class Spex:
             fault = f"it cannot be encoded: {error!r}"
         queue = self._queue
         with queue.lock:
-            if "begins" in step:
-                queue.gaps.pop(entry.instance, None)
+            fault = fault or queue.add(entry)
             if fault:
+                queue.note_missing(name_of(step, options))
                 queue.drop(entry, fault)
-            else:
-                queue.add(entry)
             self._delivery.wake(verdict is not None)
         if closed:
+            self._delivery.tell_after_close()
             self._delivery.report_errors()
         return str(step["request_id"])
 

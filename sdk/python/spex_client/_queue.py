@@ -1,4 +1,4 @@
-"""The entries that wait, within a bound, and the count of the steps that were dropped."""
+"""The entries that wait, within a bound, and the count and the names of the steps that were dropped."""
 
 import json
 import secrets
@@ -8,22 +8,32 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
 
+from ._encoding import BEGINNING
+from ._missing import Name
 from ._spool import Segment, Spool
 from ._types import SpexError, Verdict
 
 MAX_STEP_BYTES = 64 << 10
-MAX_GAPS = 10_000
+MAX_EXACT_NAMES = 10_000
+MAX_BROAD_NAMES = 20_000
+NAME_FILE_BYTES = 32 << 20
+RECOVERED_NAME_BYTES = 8 << 20
 MAX_ERRORS = 1000
 
 
 @dataclass(eq=False, slots=True)
 class Entry:
-    """A step or a count of dropped steps that Spex has not confirmed."""
+    """A step, the name of a dropped step or a count of dropped steps that Spex has not confirmed."""
 
-    instance: str  # "NAMESPACE/ID" for a step, and empty for a count
+    instance: str  # "NAMESPACE/ID" for a step or a name, and empty for a count
     line: bytes
     verdict: Future[Verdict] | None = None  # is set if a caller waits
     segment: Segment | None = None
+    is_name: bool = False
+
+    @property
+    def is_step(self) -> bool:
+        return bool(self.instance) and not self.is_name
 
 
 class Queue:
@@ -32,33 +42,35 @@ class Queue:
     def __init__(self, namespace: str, directory: Path | None, max_bytes: int) -> None:
         self.lock = threading.RLock()  # reentrant, since a signal handler may report a step
         self.entries: dict[Entry, None] = {}  # the oldest comes first
-        # Why instances lack a step. Their later steps are dropped, since Spex would take them for deviations.
-        self.gaps: OrderedDict[str, str] = OrderedDict()
         self.errors: deque[SpexError] = deque(maxlen=MAX_ERRORS)  # for the handler, which runs without the lock
         self.dropped = 0
+        self.refused = 0
         self._namespace = namespace
         self._max_bytes = max_bytes
         self._bytes = 0
-        self._spool = Spool(directory, 2 * max_bytes) if directory else None
+        self._spool = Spool(directory, ".steps", 2 * max_bytes) if directory else None
+        self._name_spool = Spool(directory, ".missing", NAME_FILE_BYTES) if directory else None
+        self._names = 0
+        # Each of these names also stands for the drops that follow it, until a step of its instance is queued.
+        self._broad: OrderedDict[Entry, None] = OrderedDict()
+        self._covering: dict[str, Entry] = {}  # by instance: the broad name that no step has followed
         self._run = secrets.randbits(47)
         self._noted_count = 0
         self._note: Entry | None = None
 
-    def add(self, entry: Entry) -> None:
-        """Queue a step, or drop it."""
+    def add(self, entry: Entry) -> str | None:
+        """Queue a step, or return why it must be dropped."""
         size = len(entry.line)
-        if entry.instance in self.gaps:
-            self.drop(entry, f"an earlier step is missing: {self.gaps[entry.instance]}")
-        elif size > MAX_STEP_BYTES:
-            self.drop(entry, f"it has {size} bytes: send less data")
-        elif self._bytes + size > self._max_bytes:
-            self.drop(entry, "the queue is full: check Spex, or raise max_bytes")
-        else:
-            self._keep(entry)
+        if size > MAX_STEP_BYTES:
+            return f"it has {size} bytes: send less data"
+        if self._bytes + size > self._max_bytes:
+            return "the queue is full: check Spex, or raise max_bytes"
+        self._covering.pop(entry.instance, None)
+        self._keep(entry)
+        return None
 
     def drop(self, entry: Entry, why: str) -> None:
         self.dropped += 1
-        self.note_gap(entry.instance, why)
         if self._note not in self.entries:
             self.note_dropped()
         self.remove(entry)
@@ -67,10 +79,21 @@ class Queue:
         if entry.verdict:
             entry.verdict.set_exception(error)
 
-    def note_gap(self, instance: str, why: str) -> None:
-        self.gaps.setdefault(instance, why)
-        if len(self.gaps) > MAX_GAPS:
-            self.gaps.popitem(last=False)
+    def note_missing(self, name: Name) -> None:
+        """Queue a name. A long outage keeps its first and its last names, whose instances have other steps in Spex."""
+        instance = f"{name['namespace']}/{name['id']}"
+        broad = self._names >= MAX_EXACT_NAMES
+        if not name["id"] or (broad and instance in self._covering):
+            return
+        if broad and name["action"] != BEGINNING:
+            name = {**name, "action": "", "request_id": ""}
+        entry = Entry(instance, json.dumps(name, separators=(",", ":")).encode(), is_name=True)
+        self._keep(entry)
+        if broad:
+            self._broad[entry] = None
+            self._covering[instance] = entry
+        if len(self._broad) > MAX_BROAD_NAMES:
+            self.remove(next(iter(self._broad)))
 
     def note_dropped(self) -> None:
         """Queue the count of dropped steps in place of the last count, if it has changed."""
@@ -88,21 +111,32 @@ class Queue:
         if entry not in self.entries:
             return
         del self.entries[entry]
-        self._bytes -= len(entry.line)
+        if entry.is_name:
+            self._names -= 1
+            self._broad.pop(entry, None)
+            if self._covering.get(entry.instance) is entry:
+                del self._covering[entry.instance]
+        else:
+            self._bytes -= len(entry.line)
+        spool = self._spool_of(entry)
         try:
-            if self._spool and entry.segment:
-                self._spool.release(entry.segment)
+            if spool and entry.segment:
+                spool.release(entry.segment)
         except OSError as error:
             self._disk_failed(error)
 
     def recover(self, at_start: bool) -> None:
         """Take over what other processes have left. After the start, half of the queue stays free for new steps."""
-        if self._spool is None:
+        self._recover(self._spool, self._max_bytes if at_start else self._max_bytes // 2 - self._bytes, at_start)
+        if self._names < MAX_EXACT_NAMES:
+            self._recover(self._name_spool, RECOVERED_NAME_BYTES, at_start)
+
+    def _recover(self, spool: Spool | None, room: int, at_start: bool) -> None:
+        if spool is None:
             return
-        room = self._max_bytes if at_start else self._max_bytes // 2 - self._bytes
         try:
-            for line, segment in self._spool.recover(room, also_fresh=at_start):
-                entry = Entry("", line, segment=segment)
+            for line, segment in spool.recover(room, also_fresh=at_start):
+                entry = Entry("", line, segment=segment, is_name=spool is self._name_spool)
                 self._keep(entry)
                 try:
                     fields = json.loads(line.decode())
@@ -113,22 +147,29 @@ class Queue:
             self._disk_failed(error)
 
     def seal(self, only_if_due: bool = False) -> None:
-        """Note the dropped steps, and end the file that is being written."""
+        """Note the dropped steps, and end the files that are being written."""
         self.note_dropped()
         try:
-            if self._spool:
-                self._spool.seal(only_if_due)
+            for spool in filter(None, (self._spool, self._name_spool)):
+                spool.seal(only_if_due)
         except OSError as error:
             self._disk_failed(error)
 
     def _keep(self, entry: Entry) -> None:
         self.entries[entry] = None
-        self._bytes += len(entry.line)
+        if entry.is_name:
+            self._names += 1
+        else:
+            self._bytes += len(entry.line)
+        spool = self._spool_of(entry)
         try:
-            if self._spool and not entry.segment:
-                entry.segment = self._spool.append(entry.line)
+            if spool and not entry.segment:
+                entry.segment = spool.append(entry.line)
         except OSError as error:
             self._disk_failed(error)
+
+    def _spool_of(self, entry: Entry) -> Spool | None:
+        return self._name_spool if entry.is_name else self._spool
 
     def _disk_failed(self, error: OSError) -> None:
         self.errors.append(SpexError("DIRECTORY", f"the directory fails, so a kill may lose steps: {error}"))

@@ -38,7 +38,8 @@ class _Writer:
 class Spool:
     """The files of one process. Its methods may raise OSError, and need the lock of the queue."""
 
-    def __init__(self, directory: Path, max_bytes: int) -> None:
+    def __init__(self, directory: Path, suffix: str, max_bytes: int) -> None:
+        self._suffix = suffix
         self._directory = directory
         self._room = max_bytes
         self._held: set[str] = set()
@@ -51,7 +52,7 @@ class Spool:
             raise OSError("its files are too large")
         if self._writer is None:
             until = time.time() + WRITTEN_FOR
-            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}-{this_process()}.steps"
+            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}-{this_process()}{self._suffix}"
             file = FileIO(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600))
             self._writer = _Writer(until, file, self._hold(path, 0, deletable=True))
         writer = self._writer
@@ -87,7 +88,7 @@ class Spool:
 
     def recover(self, room: int, also_fresh: bool) -> Iterator[tuple[bytes, Segment]]:
         """Yield about `room` bytes of the lines of other processes, the oldest first. The caller releases each line."""
-        for path in sorted(self._directory.glob("*.steps")):
+        for path in sorted(self._directory.glob(f"*{self._suffix}")):
             if room <= 0:
                 return
             if path.name in self._held:

@@ -10,8 +10,11 @@ from ._types import SpexError
 FAULTS = ("broken_rules", "overdue_rules", "unchecked_rules", "timed_out", "held", "lost", "order_unknown")
 
 
-def faults_of(transport: Transport, namespace: str, id: str) -> list[str]:
-    """Say what is wrong with an instance, or was not checked. Close the transport."""
+def faults_of(transport: Transport, namespace: str, id: str, gave_up: bool) -> list[str]:
+    """Say what is wrong with an instance, or was not checked. Close the transport.
+
+    `gave_up` says whether any step of the client was dropped or refused.
+    """
     path = f"/v1/namespaces/{quote(namespace, safe='')}/instances/{quote(id, safe='')}"
     try:
         with closing(transport):
@@ -22,7 +25,13 @@ def faults_of(transport: Transport, namespace: str, id: str) -> list[str]:
     fields = [field for field in FAULTS if instance[field]]
     if instance["conformance"] != "ok":
         fields.insert(0, "conformance")
-    if not fields:
+    faults = [f"{field}: {instance[field]}" for field in fields]
+    if instance.get("lacks_step"):
+        missing = [f"{step['action'] or 'any action'} ({step['reason']})" for step in instance["missing_steps"]]
+        faults.append(f"a step is missing: {', '.join(missing) or 'it came too late to take its place'}")
+    elif gave_up and "lacks_step" not in instance:
+        faults.append("a step is missing, and this server cannot tell of which instance: upgrade it")
+    if not faults:
         return []
     explanations = [step["explanation"] for step in reversed(history["steps"]) if step["explanation"]]
-    return [f"{field}: {instance[field]}" for field in fields] + explanations
+    return faults + explanations

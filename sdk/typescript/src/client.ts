@@ -3,7 +3,8 @@ import { isDate } from "node:util/types";
 import { now, timestamp, uuid7 } from "./clock.js";
 import { causesOf, senderOf, traceOf, withCause } from "./context.js";
 import { Delivery } from "./delivery.js";
-import { type Entry, Queue } from "./queue.js";
+import { BEGINNING, nameOf } from "./missing.js";
+import { type Entry, isStep, Queue } from "./queue.js";
 import { Transport } from "./transport.js";
 import {
   type BeginOptions,
@@ -17,8 +18,6 @@ import {
 import { faultsOf } from "./verify.js";
 
 const WAIT_MS = 5000;
-/** With this cause, Spex holds a step until another replica has sent the beginning. */
-const BEGINNING = "__initialisation__";
 
 /** Reports steps to Spex. Create one client for a process. */
 export class Spex {
@@ -78,9 +77,9 @@ export class Spex {
   async verify(id: Id, ...more: Id[]): Promise<void> {
     const flushed = await this.flush();
     const lines = flushed ? [] : ["steps have not reached Spex: run the tests under 'spex dev'"];
+    const gaveUp = this.#queue.dropped + this.#queue.refused > 0;
     for (const name of [id, ...more].map(String)) {
-      const gap = this.#queue.gaps.get(`${this.#namespace}/${name}`);
-      const faults = gap ? [`a step is missing: ${gap}`] : await faultsOf(this.#transport, this.#namespace, name);
+      const faults = await faultsOf(this.#transport, this.#namespace, name, gaveUp);
       lines.push(...faults.map((fault) => `${name}: ${fault}`));
     }
     if (lines.length > 0) throw new AssertionError({ message: lines.join("\n") });
@@ -100,9 +99,9 @@ export class Spex {
   async flush(timeoutMs = WAIT_MS): Promise<boolean> {
     const end = now() + timeoutMs;
     if (!(await this.#delivery.waitFor([...this.#queue.entries], timeoutMs))) return false;
-    this.#queue.noteDropped(); // a refusal may have dropped further steps
-    const counts = [...this.#queue.entries].filter((entry) => !entry.instance);
-    return this.#delivery.waitFor(counts, Math.max(end - now(), 0));
+    this.#queue.noteDropped();
+    const notes = [...this.#queue.entries].filter((entry) => !isStep(entry)); // a refusal may have added a name
+    return this.#delivery.waitFor(notes, Math.max(end - now(), 0));
   }
 
   /** Flushes, and stops the client. Await it before `process.exit()`. Unsent steps stay in the directory. */
@@ -123,12 +122,26 @@ export class Spex {
   ): Entry | SpexError {
     const isId = typeof id === "string" || typeof id === "number" || typeof id === "bigint";
     const name = isId ? String(id) : "";
-    const instance = `${this.#namespace}/${name}`;
-    const begins = "spec" in what;
     this.#delivery.wake();
-    if (!name) return this.#queue.drop(instance, "it has no id: give a text or a number");
-    if (this.#closed) return this.#queue.drop(instance, "the client is closed");
-    if (begins) this.#queue.gaps.delete(instance);
+    const outcome = this.#enqueue(name, requestId, what, options);
+    if (typeof outcome !== "string") return outcome;
+    const step = { namespace: this.#namespace, id: name, action: what.action, begins: "spec" in what };
+    this.#queue.noteMissing(nameOf({ ...step, request_id: requestId, event_time: options.time }));
+    const error = this.#queue.drop(`${this.#namespace}/${name}`, outcome);
+    if (this.#closed) void this.#delivery.tellAfterClose();
+    return error;
+  }
+
+  /** Queues a step, or returns why it must be dropped. */
+  #enqueue(
+    name: string,
+    requestId: string,
+    what: { spec?: string; action?: string },
+    options: BeginOptions & StepOptions,
+  ): Entry | string {
+    if (!name) return "it has no id: give a text or a number";
+    if (this.#closed) return "the client is closed";
+    const begins = "spec" in what;
     try {
       const after = (options.after ?? causesOf(options.headers, this.#namespace, name)).filter(
         (cause) => cause !== requestId,
@@ -151,9 +164,9 @@ export class Spex {
         sender: this.#sender,
         trace_id: options.traceId ?? traceOf(options.headers),
       });
-      return this.#queue.add(instance, line);
+      return this.#queue.add(`${this.#namespace}/${name}`, line);
     } catch (error) {
-      return this.#queue.drop(instance, `it cannot be encoded: ${error}`);
+      return `it cannot be encoded: ${error}`;
     }
   }
 
@@ -165,9 +178,8 @@ export class Spex {
   };
 
   readonly #leave = (): void => {
-    this.#queue.noteDropped();
-    this.#queue.onDisk((spool) => spool.seal());
-    const lost = [...this.#queue.entries].filter((entry) => !entry.segment).length;
+    this.#queue.seal();
+    const lost = [...this.#queue.entries].filter((entry) => !entry.segment && !entry.isName).length;
     if (lost > 0) this.#report(new SpexError("TIMEOUT", `${lost} unsent steps are lost: give the client a directory`));
   };
 

@@ -1,12 +1,14 @@
 import { performance } from "node:perf_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
 import { THIS_PROCESS } from "./context.js";
-import type { Entry, Queue } from "./queue.js";
+import { nameOfRefused, requestOf } from "./missing.js";
+import { type Entry, isStep, type Queue } from "./queue.js";
 import { errorOf, type Lane, type Transport } from "./transport.js";
 import { SpexError, type Verdict } from "./types.js";
 
 const LINGER_MS = 20;
 const MAX_PAUSE_MS = 1000;
+const AFTER_CLOSE_MS = 5000;
 const BATCH_PATH = "/v1/transitions:batch";
 const BATCH_STEPS = 500;
 const BATCH_BYTES = 512 << 10;
@@ -25,7 +27,11 @@ const FINAL = new Set([
   "IMPL_MODEL_NOT_FOUND",
 ]);
 
-type Response = Omit<Verdict, "uncheckedRules"> & { effect: string; unchecked_rules: string[] };
+type Response = Omit<Verdict, "uncheckedRules"> & {
+  effect: string;
+  unchecked_rules: string[];
+  findings: { reason: string; rule: string }[];
+};
 type Result = { response?: Response; error?: { reason: string; message: string } };
 
 /**
@@ -41,6 +47,7 @@ export class Delivery {
   #timer?: NodeJS.Timeout;
   #state: "idle" | "lingering" | "sending" | "pausing" = "idle";
   #stopped = false;
+  #tellingAfterClose = false;
   #pause = LINGER_MS;
   #nextRecovery = 0;
 
@@ -82,6 +89,24 @@ export class Delivery {
     this.transport.close();
   }
 
+  /** Tries once to tell Spex of the dropped steps. The end of the process waits for that. It never rejects. */
+  async tellAfterClose(): Promise<void> {
+    this.queue.noteDropped();
+    if (this.#tellingAfterClose) return;
+    this.#tellingAfterClose = true;
+    const keepAlive = setTimeout(() => {}, AFTER_CLOSE_MS);
+    const notes = (): Entry[] => [...this.queue.entries].filter((entry) => !isStep(entry));
+    try {
+      while (notes().length > 0) await this.#tell(notes());
+    } catch {
+      // The handler has heard of the drop.
+    }
+    clearTimeout(keepAlive);
+    this.#tellingAfterClose = false;
+    this.queue.seal();
+    this.transport.close();
+  }
+
   #schedule(state: "idle" | "lingering" | "pausing", delayMs: number): void {
     clearTimeout(this.#timer);
     this.#state = state;
@@ -91,17 +116,10 @@ export class Delivery {
   /** Tries each entry of the main lane once, and schedules the next round. */
   async #round(): Promise<void> {
     this.#state = "sending";
-    this.queue.noteDropped();
-    this.queue.onDisk((spool) => spool.sealIfDue());
-    const blocked = new Set<Entry["instance"]>();
+    this.queue.seal(true);
     let failed = true;
     try {
-      for (const batch of this.#batches(this.#mainEntries(), blocked)) {
-        // The batch may have a new instance of a dead shard, for which the others must not wait long.
-        const hurried = this.#retrying.size > 0 && this.#pause === LINGER_MS;
-        await this.#send(this.transport.main, batch, blocked, hurried);
-        this.#handOver(batch.filter((entry) => blocked.has(entry.instance)));
-      }
+      await this.#sendMain();
       failed = false;
       if (performance.now() > this.#nextRecovery) {
         this.#nextRecovery = performance.now() + MAX_PAUSE_MS;
@@ -114,6 +132,26 @@ export class Delivery {
     if (failed) this.#schedule("pausing", this.#pause * (0.5 + Math.random()));
     else if (this.#mainEntries().length === 0) this.#schedule("idle", MAX_PAUSE_MS);
     else this.#schedule("lingering", this.#waiters.size > 0 ? 0 : LINGER_MS);
+  }
+
+  /** A name goes between the earlier and the later steps of its instance. */
+  async #sendMain(): Promise<void> {
+    const blocked = new Set<Entry["instance"]>();
+    const send = async (steps: Entry[]): Promise<void> => {
+      for (const batch of this.#batches(steps, blocked)) {
+        // The batch may have a new instance of a dead shard, for which the others must not wait long.
+        const hurried = this.#retrying.size > 0 && this.#pause === LINGER_MS;
+        await this.#send(this.transport.main, batch, blocked, hurried);
+        this.#handOver(batch.filter((entry) => blocked.has(entry.instance)));
+      }
+    };
+    const { earlier, notes, later } = split(this.#mainEntries());
+    await send(earlier);
+    try {
+      await this.#tell(notes.filter((note) => !blocked.has(note.instance)));
+    } finally {
+      if (!this.#stopped) await send(later);
+    }
   }
 
   #mainEntries(): Entry[] {
@@ -136,8 +174,9 @@ export class Delivery {
     const instances = new Set(this.#retrying);
     const entries = [...this.queue.entries].filter((entry) => instances.has(entry.instance));
     const blocked = new Set<Entry["instance"]>();
+    const { earlier } = split(entries); // the main lane sends the rest
     try {
-      for (const batch of this.#batches(entries, blocked)) {
+      for (const batch of this.#batches(earlier, blocked)) {
         await this.#send(lane, batch, blocked, false);
         if (batch.some((entry) => !blocked.has(entry.instance))) this.transport.main.node = lane.node;
       }
@@ -156,7 +195,7 @@ export class Delivery {
     if (!this.#stopped) this.report(error instanceof SpexError ? error : new SpexError("INTERNAL", String(error)));
   }
 
-  /** Yields the steps of instances that are not blocked. Each count follows alone, so that it holds up no step. */
+  /** Yields the steps of instances that are not blocked. */
   *#batches(entries: Entry[], blocked: Set<Entry["instance"]>): Generator<Entry[]> {
     let batch: Entry[] = [];
     let bytes = 0;
@@ -166,7 +205,7 @@ export class Delivery {
         batch = [];
         bytes = 0;
       }
-      if (!entry.instance || blocked.has(entry.instance) || !this.queue.entries.has(entry)) continue;
+      if (blocked.has(entry.instance) || !this.queue.entries.has(entry)) continue;
       batch.push(entry);
       bytes += entry.bytes;
       if (batch.length < BATCH_STEPS && bytes < BATCH_BYTES) continue;
@@ -175,55 +214,116 @@ export class Delivery {
       bytes = 0;
     }
     if (batch.length > 0) yield batch;
-    yield* entries.filter((entry) => !entry.instance).map((count) => [count]);
   }
 
-  async #send(lane: Lane, batch: Entry[], blocked: Set<Entry["instance"]>, hurried: boolean): Promise<void> {
-    const field = batch[0]?.instance ? "transitions" : "dropped";
-    const brief = !batch.some((entry) => entry.settle);
-    const body = `{"brief":${brief},"${field}":[${batch.map((entry) => entry.line).join(",")}]}`;
+  /** Sends counts and names, apart from the steps, which must not fail with them. */
+  async #tell(notes: Entry[]): Promise<void> {
+    for (const count of notes.filter((note) => !note.isName)) {
+      await this.#post(this.transport.main, `{"dropped":[${count.line}]}`, [count]);
+      this.#remove([count]);
+    }
+    const names = notes.filter((note) => note.isName);
+    for (const batch of this.#batches(names, new Set())) {
+      try {
+        await this.#post(this.transport.main, requestOf(batch.map((name) => name.line)), batch);
+      } catch (error) {
+        const { reason, message } = error as SpexError;
+        if (!FINAL.has(reason)) throw error;
+        this.#fail(new SpexError(reason, `Spex takes no names of dropped steps, so upgrade it: ${message}`));
+      }
+      this.#remove(batch);
+    }
+  }
+
+  #remove(entries: Entry[]): void {
+    for (const entry of entries) this.queue.remove(entry);
+    for (const look of this.#waiters) look();
+  }
+
+  /** Returns a result for each step of a batch. */
+  async #post(lane: Lane, body: string, batch: Entry[], hurried = false): Promise<Result[]> {
     const writer = writerOf(batch[0]);
     const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, hurried, writer);
-    if (results?.length !== (field === "dropped" ? 0 : batch.length)) {
+    if (results?.length !== batch.filter(isStep).length) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }
-    const refused = new Set<string>();
+    return results;
+  }
+
+  /** Sends steps, and adds to `blocked` the instances that must be tried again later. */
+  async #send(lane: Lane, batch: Entry[], blocked: Set<Entry["instance"]>, hurried: boolean): Promise<void> {
+    let next = batch;
+    while (next.length > 0) {
+      await this.#attempt(lane, next, blocked, hurried);
+      const skipped = batch.filter((entry) => this.queue.entries.has(entry) && !blocked.has(entry.instance));
+      // Spex counts each skipped step as refused. With one step of each instance, it skips none again.
+      const firsts = new Map(skipped.reverse().map((entry) => [entry.instance, entry]));
+      next = [...firsts.values()];
+    }
+  }
+
+  /** Makes one request. The steps that Spex has skipped behind a refused one stay in the queue. */
+  async #attempt(lane: Lane, batch: Entry[], blocked: Set<Entry["instance"]>, hurried: boolean): Promise<void> {
+    const brief = !batch.some((entry) => entry.settle);
+    const body = `{"brief":${brief},"transitions":[${batch.map((entry) => entry.line).join(",")}]}`;
+    const results = await this.#post(lane, body, batch, hurried);
+    const refused = new Set<Entry["instance"]>();
     for (const [index, entry] of batch.entries()) {
       const { response, error: detail } = results[index] ?? {};
-      if (detail && entry.instance) {
+      if (detail && refused.has(entry.instance)) continue;
+      if (detail) {
         const error = errorOf({ ...detail, message: `${JSON.stringify(entry.instance)}: ${detail.message}` });
         this.report(error);
         if (!FINAL.has(error.reason)) {
           blocked.add(entry.instance);
           continue;
         }
-        if (error.reason !== "OUTCOME_UNKNOWN") {
-          refused.add(entry.instance);
-          this.queue.noteGap(entry.instance, detail.message);
-        }
-        entry.settle?.(error);
+        refused.add(entry.instance);
+        this.#noteRefused(entry, error);
       }
       if (response) entry.settle?.(verdictOf(response));
       this.queue.remove(entry);
     }
-    if (refused.size > 0) this.#dropStepsOf(refused);
     for (const look of this.#waiters) look();
   }
 
-  #dropStepsOf(instances: Set<string>): void {
-    for (const entry of this.queue.entries) {
-      if (!entry.instance || !instances.has(entry.instance)) continue;
-      const error = this.queue.drop(entry.instance, "Spex has refused an earlier step");
-      entry.settle?.(error);
-      this.queue.remove(entry);
-    }
+  #noteRefused(entry: Entry, error: SpexError): void {
+    this.queue.refused++;
+    const name = nameOfRefused(entry.line, error.reason);
+    if (name) this.queue.noteMissing(name);
+    entry.settle?.(error);
   }
 }
 
-function verdictOf({ conformance, explanation, state, revisable, effect, unchecked_rules }: Response): Verdict {
+/** Returns the steps that follow no name of their instance, the counts and names, and the other steps. */
+function split(entries: Entry[]): Record<"earlier" | "notes" | "later", Entry[]> {
+  const parts: ReturnType<typeof split> = { earlier: [], notes: [], later: [] };
+  const named = new Set<Entry["instance"]>();
+  for (const entry of entries) {
+    if (isStep(entry)) {
+      parts[named.has(entry.instance) ? "later" : "earlier"].push(entry);
+    } else {
+      parts.notes.push(entry);
+      named.add(entry.instance);
+    }
+  }
+  return parts;
+}
+
+function verdictOf({
+  conformance,
+  explanation,
+  state,
+  revisable,
+  effect,
+  unchecked_rules,
+  findings,
+}: Response): Verdict {
+  const excused =
+    conformance === "ok" && findings.some(({ reason, rule }) => reason === "UNCHECKED_REASON_MISSING_STEP" && !rule);
   const skipped = !conformance || effect === "EFFECT_SKIPPED" || effect === "EFFECT_OUT_OF_ORDER";
   return {
-    conformance: skipped ? "unchecked" : conformance,
+    conformance: skipped || excused ? "unchecked" : conformance,
     explanation,
     state,
     revisable,

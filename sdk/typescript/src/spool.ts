@@ -27,6 +27,7 @@ export class Spool {
 
   constructor(
     directory: string,
+    private readonly suffix: string,
     private readonly maxBytes: number,
   ) {
     this.#directory = resolve(directory);
@@ -39,7 +40,7 @@ export class Spool {
     this.sealIfDue();
     if (this.#bytes > this.maxBytes) throw new Error("its files are too large");
     if (!this.#open) {
-      const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}-${THIS_PROCESS}.steps`);
+      const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}-${THIS_PROCESS}${this.suffix}`);
       const until = now() + WRITTEN_FOR_MS;
       this.#open = { fd: fs.openSync(path, "ax", 0o600), segment: this.#hold(path, 0, true), until, lines: 0 };
     }
@@ -82,7 +83,7 @@ export class Spool {
     for (const name of fs.readdirSync(this.#directory).sort()) {
       const path = join(this.#directory, name);
       if (left <= 0) return;
-      if (!name.endsWith(".steps") || this.#held.has(path)) continue;
+      if (!name.endsWith(this.suffix) || this.#held.has(path)) continue;
       try {
         const abandoned = now() - fs.statSync(path).mtimeMs > ABANDONED_AFTER_MS;
         if (!abandoned && !alsoFresh) continue;
@@ -103,7 +104,7 @@ export class Spool {
   #hold(path: string, bytes: number, deletable: boolean): Segment {
     this.#held.add(path);
     this.#bytes += bytes;
-    const writer = /([0-9a-f]{8})\.steps$/.exec(path)?.[1] ?? "";
+    const writer = /([0-9a-f]{8})\.\w+$/.exec(path)?.[1] ?? "";
     return { path, writer, holds: 1, bytes, deletable };
   }
 }

@@ -61,7 +61,7 @@ export interface StepOptions extends EventOptions {
 
 /** What Spex says about a step. */
 export interface Verdict {
-  /** A step is "pending" while it waits for its causes, and "unchecked" if Spex has skipped it. */
+  /** A step is "pending" while it waits for its causes, and "unchecked" if skipped, or explained by a missing one. */
   conformance: "ok" | "new" | "pending" | "unclear" | "forbidden" | "unchecked";
   /** Why the step is not "ok". */
   explanation: string;

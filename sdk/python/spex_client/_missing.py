@@ -1,0 +1,63 @@
+"""The names of dropped steps, with which Spex marks their instances. A name is a MissingStep with its namespace."""
+
+import json
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from datetime import datetime, timezone
+from typing import Any
+
+from ._clock import timestamp
+from ._encoding import BEGINNING, text
+
+MAX_ID_BYTES = 512
+MAX_TEXT_BYTES = 256
+
+Name = dict[str, str]
+
+
+def name_of(step: Mapping[str, Any], options: Mapping[str, Any]) -> Name:
+    """Name a step, however malformed. An unusable text is left empty, since it would cost the mark."""
+    action = _usable(step.get("action"))
+    if action == BEGINNING:  # no step may have it
+        action = ""
+    return {
+        "namespace": step["namespace"],
+        "id": _usable(step.get("id"), MAX_ID_BYTES),
+        "action": BEGINNING if "begins" in step else action,
+        "request_id": _usable(options.get("request_id")) or _usable(step.get("request_id")),
+        "event_time": _time_of(options.get("time", step.get("event_time"))),
+    }
+
+
+def name_of_refused(line: bytes, reason: str) -> Name | None:
+    """Name a refused step if Spex may have set no mark: it was to begin its instance, or has no usable action."""
+    step = json.loads(line)
+    if reason == "SPECIFICATION_NOT_FOUND":
+        step["begins"] = True  # also an adoption
+    name = name_of(step, {})
+    return name if name["action"] in ("", BEGINNING) else None
+
+
+def request_of(lines: Iterable[bytes]) -> bytes:
+    """Return the body of a request with some names. The count goes apart, since an old server takes only that."""
+    steps: dict[str, list[Name]] = {}
+    for name in map(json.loads, lines):
+        namespace = name.pop("namespace")
+        steps.setdefault(namespace, []).append(name)
+    return json.dumps({"dropped": [{"namespace": key, "steps": names} for key, names in steps.items()]}).encode()
+
+
+def _usable(value: object, max_bytes: int = MAX_TEXT_BYTES) -> str:
+    with suppress(Exception):
+        result = "" if value is None else text(value)
+        if len(result.encode()) <= max_bytes and not re.search(r"[\x00-\x1f\x7f-\x9f]", result):
+            return result
+    return ""
+
+
+def _time_of(value: object) -> str:
+    try:
+        return datetime.fromisoformat(text(value).replace("Z", "+00:00")).astimezone(timezone.utc).isoformat()
+    except Exception:
+        return timestamp()

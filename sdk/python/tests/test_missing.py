@@ -1,0 +1,127 @@
+"""Dropped and refused steps. Runs under spex dev with docs/examples/order.yaml."""
+
+import json
+import tempfile
+import threading
+import unittest
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+from uuid import uuid4
+
+from spex_client import Spex, SpexError
+from spex_client._transport import Transport
+
+HUGE = {"note": "x" * 70_000}
+
+
+class MissingTest(unittest.TestCase):
+    def client(self, directory: str = "") -> Spex:
+        spex = Spex(directory=directory, on_error=lambda _: None)
+        self.addCleanup(spex.close, 0)
+        return spex
+
+    def checkout(self, spex: Spex) -> str:
+        id = str(uuid4()).ljust(512, "x")  # the longest that Spex takes
+        spex.begin("order", id)
+        spex.step(id, "checkout")
+        return id
+
+    def assert_lacks(self, spex: Spex, id: str, what: str) -> None:
+        self.assertTrue(spex.flush(60))
+        with self.assertRaises(AssertionError) as caught:
+            spex.verify(id)
+        self.assertEqual(str(caught.exception).splitlines()[0], f"{id}: a step is missing: {what}")
+
+    def fake_server(self, reason_for_names: str = "") -> list[dict[str, Any]]:
+        """Return the list of the steps, counts and names that arrive."""
+        taken: list[dict[str, Any]] = []
+
+        def answer(_path: str, body: bytes, *_: object) -> dict[str, Any]:
+            request = json.loads(body)
+            for dropped in request.get("dropped", []):
+                if "steps" in dropped and reason_for_names:
+                    raise SpexError(reason_for_names, "no names")
+                taken.extend(dropped.get("steps", [dropped]))
+            steps = request.get("transitions", [])
+            taken.extend(steps)
+            refusal = {"error": {"reason": "REASON_SPECIFICATION_NOT_FOUND"}}
+            return {"results": [refusal if "spec" in step else {} for step in steps]}
+
+        patcher = patch.object(Transport, "request", side_effect=answer)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+        return taken
+
+    def test_a_dropped_step_excuses_the_next_until_it_comes(self) -> None:
+        spex = self.client()
+        faults: list[dict[str, Any]] = [{"data": HUGE}, {"data": 7}]
+        for fault in faults:
+            id = self.checkout(spex)
+            spex.step(id, "pay", **fault, request_id="p")
+            self.assertEqual(spex.check(id, "ship", version=2, timeout=60).conformance, "unchecked")
+            self.assert_lacks(spex, id, "pay (dropped)")
+            spex.check(id, "pay", request_id="p", version=1, timeout=60)
+            spex.verify(id)
+
+    def test_steps_behind_a_refused_one_arrive(self) -> None:
+        spex = self.client()
+        for action, what in (("pay", "pay (refused)"), ("pay\0", "any action (dropped)")):
+            with spex._queue.lock:  # one batch
+                id = self.checkout(spex)
+                spex.step(id, action, data={"note": "x" * 2000})
+                spex.step(id, "ship")
+                spex.step(id, "deliver")
+            self.assert_lacks(spex, id, what)
+
+    def test_a_closed_client_names_its_step(self) -> None:
+        spex = self.client()
+        id = self.checkout(spex)
+        spex.close(60)
+        before = set(threading.enumerate())
+        spex.step(id, "pay")
+        for thread in set(threading.enumerate()) - before:
+            thread.join()
+        self.assert_lacks(self.client(), id, "pay (dropped)")
+
+    def test_a_refused_beginning_is_named(self) -> None:
+        taken = self.fake_server()
+        spex = self.client()
+        spex.begin("unknown", "a")
+        self.assertTrue(spex.flush(60))
+        self.assertEqual(taken[-1].get("action"), "__initialisation__")
+
+    def test_failing_names_hold_up_no_step_and_no_count(self) -> None:
+        for reason, left in (("INVALID_ARGUMENT", 0), ("UNAVAILABLE", 1)):
+            taken = self.fake_server(reason)
+            spex = self.client()
+            spex.step("a", "pay", data=HUGE)
+            with self.assertRaises(SpexError) as caught:
+                spex.check("a", "ship", adopt="unknown", timeout=60)
+            self.assertEqual(caught.exception.reason, "SPECIFICATION_NOT_FOUND")
+            self.assertEqual(taken[0]["count"], 1)
+            self.assertEqual(spex.close(0 if left else 60), not left)
+
+    @patch.multiple("spex_client._queue", MAX_EXACT_NAMES=1, MAX_BROAD_NAMES=3)
+    def test_names_are_bounded(self) -> None:
+        taken = self.fake_server()
+        spex = self.client()
+        with spex._queue.lock:
+            for id in "abccdd":
+                spex.step(id, "pay", data=HUGE)
+            spex.step("d", "ship")
+            spex.step("d", "deliver", data=HUGE)
+        self.assertTrue(spex.flush(60))
+        sent = [f"{item['id']}:{item['action']}" for item in taken if "id" in item]
+        self.assertEqual(sent, ["a:pay", "c:", "d:", "d:", "d:ship"])
+
+    def test_a_name_is_on_disk_at_once_and_apart_from_the_steps(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            spex = self.client(directory=directory)
+            with spex._queue.lock:  # it sends nothing, as if it were killed
+                id = self.checkout(spex)
+                spex.step(id, "pay", data=HUGE)
+                self.assertFalse(any("pay" in file.read_text() for file in Path(directory).glob("*.steps")))
+                self.assert_lacks(self.client(directory=directory), id, "pay (dropped)")
+            spex.close(60)
+            self.assertEqual(list(Path(directory).iterdir()), [])

@@ -1,0 +1,63 @@
+import { timestamp } from "./clock.js";
+
+/** The action of a beginning. With this cause, Spex holds a step until another replica has sent the beginning. */
+export const BEGINNING = "__initialisation__";
+const MAX_ID_BYTES = 512;
+const MAX_TEXT_BYTES = 256;
+
+/** The name of a dropped step, with which Spex marks its instance: a MissingStep with its namespace. */
+export interface Name {
+  namespace: string;
+  id: string;
+  action: string;
+  request_id: string;
+  event_time: string;
+}
+
+type Step = Partial<Record<keyof Name, unknown>> & { namespace: string; begins?: boolean };
+
+/** Names a step, however malformed. An unusable text is left empty, since it would cost the mark. */
+export function nameOf(step: Step): Name {
+  const action = step.action === BEGINNING ? "" : usable(step.action); // no step may have it
+  return {
+    namespace: step.namespace,
+    id: usable(step.id, MAX_ID_BYTES),
+    action: step.begins ? BEGINNING : action,
+    request_id: usable(step.request_id),
+    event_time: timeOf(step.event_time),
+  };
+}
+
+/** Names a refused step if Spex may have set no mark: it was to begin its instance, or has no usable action. */
+export function nameOfRefused(line: string, reason: string): Name | undefined {
+  const step = JSON.parse(line);
+  if (reason === "SPECIFICATION_NOT_FOUND") step.begins = true; // also an adoption
+  const name = { ...nameOf(step), event_time: step.event_time }; // a Date would lose the microseconds
+  return ["", BEGINNING].includes(name.action) ? name : undefined;
+}
+
+/** Returns the body of a request with some names. The count goes apart, since an old server takes only that. */
+export function requestOf(lines: string[]): string {
+  const byNamespace = new Map<string, unknown[]>();
+  for (const line of lines) {
+    const { namespace, ...step } = JSON.parse(line);
+    if (!byNamespace.has(namespace)) byNamespace.set(namespace, []);
+    byNamespace.get(namespace)?.push(step);
+  }
+  return JSON.stringify({ dropped: [...byNamespace].map(([namespace, steps]) => ({ namespace, steps })) });
+}
+
+function usable(value: unknown, maxBytes = MAX_TEXT_BYTES): string {
+  const text = ["string", "number", "bigint"].includes(typeof value) ? String(value) : "";
+  return Buffer.byteLength(text) <= maxBytes && !/[\p{Cc}\p{Cs}]/u.test(text) ? text : "";
+}
+
+function timeOf(value: unknown): string {
+  if (!value) return timestamp();
+  try {
+    const time = new Date(value as Date).toISOString();
+    return /^[1-9]/.test(time) ? time : timestamp(); // Spex reads only years of four digits
+  } catch {
+    return timestamp();
+  }
+}
