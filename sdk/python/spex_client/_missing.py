@@ -31,11 +31,13 @@ def name_of(step: Mapping[str, Any], options: Mapping[str, Any]) -> Name:
 
 
 def name_of_refused(line: bytes, reason: str) -> Name | None:
-    """Name a refused step if Spex may have set no mark: it was to begin its instance, or has no usable action."""
+    """Name a refused step if Spex may have set no mark for it."""
     step = json.loads(line)
     if reason == "SPECIFICATION_NOT_FOUND":
         step["begins"] = True  # also an adoption
     name = name_of(step, {})
+    if reason == "REQUEST_ID_REUSED":
+        return {**name, "request_id": ""}  # or Spex would take the stored step for this one
     return name if name["action"] in ("", BEGINNING) else None
 
 

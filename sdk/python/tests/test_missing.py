@@ -74,6 +74,14 @@ class MissingTest(unittest.TestCase):
                 spex.step(id, "deliver")
             self.assert_lacks(spex, id, what)
 
+    def test_a_reused_request_id_leaves_one_mark(self) -> None:
+        spex = self.client()
+        for action, what in (("pay", "pay (dropped)"), ("ship", "ship (refused)")):
+            id = self.checkout(spex)
+            spex.step(id, "pay", request_id="1")
+            spex.step(id, action, request_id="1", state="shipped")
+            self.assert_lacks(spex, id, what)
+
     def test_a_closed_client_names_its_step(self) -> None:
         spex = self.client()
         id = self.checkout(spex)

@@ -79,6 +79,16 @@ test("steps behind a refused one arrive", async () => {
   }
 });
 
+test("a reused request id leaves one mark", async () => {
+  const spex = client();
+  for (const [action, what] of Object.entries({ pay: "pay (dropped)", ship: "ship (refused)" })) {
+    const id = checkout(spex);
+    spex.step(id, "pay", { requestId: "1" });
+    spex.step(id, action, { requestId: "1", state: "shipped" });
+    await assertLacks(spex, id, what);
+  }
+});
+
 test("a closed client names its step", async () => {
   const spex = client();
   const id = checkout(spex);
