@@ -230,7 +230,7 @@ func (s *clientScene) tls() {
 	s.wantSteps("a")
 }
 
-// full drops a payment, and so must drop the shipment too. The count of another drop outlasts a kill.
+// full drops a payment, which leaves the shipment unchecked. The count of another drop outlasts a kill.
 func (s *clientScene) full() {
 	dir := s.t.TempDir()
 	tooMuch := map[string]any{"note": strings.Repeat("x", 900)}
@@ -239,7 +239,7 @@ func (s *clientScene) full() {
 	d.send(clientCall{Call: "step", ID: "a", Name: "pay", Data: tooMuch})
 	d.do("step", "a", "ship")
 	d.flush()
-	s.wantSteps("a")
+	s.wantSteps("a", "ship")
 	s.wantInnocent(2)
 	s.proxy.down.Store(true)
 	d.send(clientCall{Call: "step", ID: "b", Name: "pay", Data: tooMuch})
@@ -258,7 +258,7 @@ func (s *clientScene) refusal() {
 	d.flush()
 	d.do("step", "bad", "ship")
 	s.wantIn(d.do("verify", "bad", ""), "a step is missing")
-	s.wantSteps("bad")
+	s.wantSteps("bad", "ship")
 	s.wantSteps("good", "pay")
 }
 
