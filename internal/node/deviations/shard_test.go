@@ -42,6 +42,7 @@ func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
 		err := catalog.Restore(snapshotOf(t,
 			&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: &statev1.CatalogHeader{}}},
 			&statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: version}},
+			&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{Spec: key.Proto()}}},
 		))
 		if err != nil {
 			t.Fatal(err)

@@ -36,8 +36,6 @@ def name_of_refused(line: bytes, reason: str) -> Name | None:
     if reason == "SPECIFICATION_NOT_FOUND":
         step["begins"] = True  # also an adoption
     name = name_of(step, {})
-    if reason == "REQUEST_ID_REUSED":
-        return {**name, "request_id": ""}  # or Spex would take the stored step for this one
     return name if name["action"] in ("", BEGINNING) else None
 
 

@@ -76,7 +76,7 @@ class MissingTest(unittest.TestCase):
 
     def test_a_reused_request_id_leaves_one_mark(self) -> None:
         spex = self.client()
-        for action, what in (("pay", "pay (dropped)"), ("ship", "ship (refused)")):
+        for action, what in (("pay", "pay (refused)"), ("ship", "ship (refused)")):
             id = self.checkout(spex)
             spex.step(id, "pay", request_id="1")
             spex.step(id, action, request_id="1", state="shipped")

@@ -33,8 +33,6 @@ export function nameOfRefused(line: string, reason: string): Name | undefined {
   const step = JSON.parse(line);
   if (reason === "SPECIFICATION_NOT_FOUND") step.begins = true; // also an adoption
   const name = { ...nameOf(step), event_time: step.event_time }; // a Date would lose the microseconds
-  // With its request id, Spex would take the stored step for this one.
-  if (reason === "REQUEST_ID_REUSED") return { ...name, request_id: "" };
   return ["", BEGINNING].includes(name.action) ? name : undefined;
 }
 

@@ -81,7 +81,7 @@ test("steps behind a refused one arrive", async () => {
 
 test("a reused request id leaves one mark", async () => {
   const spex = client();
-  for (const [action, what] of Object.entries({ pay: "pay (dropped)", ship: "ship (refused)" })) {
+  for (const [action, what] of Object.entries({ pay: "pay (refused)", ship: "ship (refused)" })) {
     const id = checkout(spex);
     spex.step(id, "pay", { requestId: "1" });
     spex.step(id, action, { requestId: "1", state: "shipped" });

@@ -101,8 +101,8 @@ type InstanceJSON struct {
 
 	OrderUnknown bool `json:"order_unknown"` // it is unchecked: it deviates by event times that are too close to trust, and not in another order
 
-	LacksStep    bool              `json:"lacks_step"`              // it is not fully checked: a step is missing, or came too late
-	MissingSteps []MissingStepJSON `json:"missing_steps,omitempty"` // the steps that it lacks
+	LacksStep    bool              `json:"lacks_step"`    // it is not fully checked: a step is missing, or came too late
+	MissingSteps []MissingStepJSON `json:"missing_steps"` // the steps that it lacks
 }
 
 // stepJSON is one entry of a history.

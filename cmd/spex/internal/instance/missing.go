@@ -15,7 +15,8 @@ type MissingStepJSON struct {
 	EventTime string `json:"event_time,omitempty"` // send the step with this time to end the mark
 }
 
-func missingStepsJSON(i *spexv1.Instance) (list []MissingStepJSON) {
+func missingStepsJSON(i *spexv1.Instance) []MissingStepJSON {
+	list := []MissingStepJSON{}
 	for _, m := range i.GetMissingSteps() {
 		step := MissingStepJSON{Action: m.GetAction(), Reason: m.GetReason()}
 		if m.GetEventTime() != nil {
