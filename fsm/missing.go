@@ -99,7 +99,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	x := excuser{&m.judge, p, rec.key, in}
 	first := x.firstAfter(missing)
 	var v *revision
-	if first <= in.seq && m.moves(p, in) {
+	if in.migrated < first && first <= in.seq && m.moves(p, in) { // a replay knows only the present version
 		v = m.revise(rec, p, &draft, first)
 	}
 	in.missing = draft.missing
@@ -215,6 +215,9 @@ func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 	if f := givenBy(c).stamp.Fields(); f.Replica != "" {
 		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
 	}
+	if c.Version != nil {
+		m.Version = new(*c.Version)
+	}
 	if c.GetAction() != "" {
 		m.Actions = []string{strings.Clone(c.GetAction())}
 	}
@@ -243,7 +246,8 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 		m.EventTime, m.From, m.Until = 0, arrived, arrived
 	default:
 		m.Until = min(m.Until+p.rules.tolerance, arrived)
-		if in.history.has(in.seq) && in.history.at(in.seq).untimed() { // nothing tells which of such steps came before
+		afterUntimed := in.history.has(in.seq) && in.history.at(in.seq).untimed()
+		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
 			m.Until = arrived
 		}
 		for st := range in.closeTo(&step{time: arrived, given: givenBy(c)}, in.seq) {
@@ -303,17 +307,21 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 		in.bar()
 	}
 	in.missing = in.missing.Without(i)
-	if len(in.missing) == 0 && !excused {
-		in.possible = nil
+	if len(in.missing) == 0 {
+		in.possible = lack.Crossing{}.After(in.possible, "")
 	}
 	m.put(rec)
 	return res, false
 }
 
 // excuseByUnplaced withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
-// mark, since the totals are whole from that step on.
-func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req *request) {
+// missing step, since the totals are whole from that step on. near is that of takeUnplaced.
+func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) {
 	in := rec.live
+	if m.active() && !near {
+		in.editPossible().Unplaced = true
+		m.put(rec)
+	}
 	if !m.active() || in.rules.GetBroken() == 0 {
 		return
 	}

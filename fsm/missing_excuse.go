@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"cmp"
 	"math"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
@@ -62,7 +65,7 @@ func (x excuser) before(seq uint64, st *step) lack.Steps {
 	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
 		return m.EventTime == 0 && st.is(arrivedLate) && h.has(m.Seq) && at < h.at(m.Seq).happened()
 	}
-	return slices.DeleteFunc(x.in.missing.Before(seq, at+st.doubt(), x.p.rules.tolerance), passed)
+	return slices.DeleteFunc(x.in.missing.Before(st.when(seq, x.p.rules.tolerance)), passed)
 }
 
 // since returns the time from which a missing step may follow a step. Any step may follow the beginning.
@@ -77,8 +80,7 @@ func (x excuser) since(seq uint64) int64 {
 func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 	h := &x.in.history
 	for seq := max(h.first, 2); h.has(seq); seq++ {
-		st := h.at(seq)
-		if len(lack.Steps{m}.Before(seq, st.when(seq, 0).Time+st.doubt(), x.p.rules.tolerance)) > 0 {
+		if len(lack.Steps{m}.Before(h.at(seq).when(seq, x.p.rules.tolerance))) > 0 {
 			return seq
 		}
 	}
@@ -187,7 +189,13 @@ func (x excuser) excuse(f *typesv1.Finding) {
 	if x.replaying == nil {
 		x.countDoubt(x.key, in, ledger.LacksStep, in.possible.GetExcused(), true)
 	}
-	in.possible = &statev1.Possibilities{States: in.possible.GetStates(), Actions: in.possible.GetActions(), Excused: true}
+	in.editPossible().Excused = true
+}
+
+// editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
+func (in *instance) editPossible() *statev1.Possibilities {
+	in.possible = cmp.Or(proto.CloneOf(in.possible), &statev1.Possibilities{})
+	return in.possible
 }
 
 // mayHaveMet reports whether a finding is about a deadline or a timeout that a missing step may have met.

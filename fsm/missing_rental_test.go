@@ -76,6 +76,9 @@ func (r *rental) play(script string) {
 		case "restore", "move":
 			r.restore(words[0] == "move")
 			continue
+		case "migrate":
+			r.apply(installFileAs(r, words[1], SpecKey{"default", "rental", 2}))
+			words = []string{"migrate", "a", "rental:2"}
 		case "begin":
 			words = []string{"init", "a", "rental:1", "t=1s"}
 		default:

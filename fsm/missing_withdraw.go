@@ -31,10 +31,10 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 	in, h, a := x.in, &x.in.history, x.adopter(rec)
 	in.bar()
 	in.possible = lack.Crossing{}.After(in.possible, "")
-	since := m.From
+	since, versions := m.From, x.erasOf(rec)
 	for _, seq := range h.upTo(in.latest(), h.len()) {
 		if seq > 1 {
-			c := x.cross(seq, h.at(seq), since)
+			c := x.atTheTimeOf(versions, seq).cross(seq, h.at(seq), since)
 			if !x.accuses(seq) {
 				c.To = nil
 			}
@@ -57,6 +57,14 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 			e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), x.p.afterForbidden(h, e.Seq, x.entry.level)
 		}
 	})
+}
+
+// atTheTimeOf returns an excuser with the version that has judged a step, unless that is retired.
+func (x excuser) atTheTimeOf(versions eras, seq uint64) excuser {
+	if p, _ := versions.at(seq, x.p, nil); !p.retired {
+		x.p = p
+	}
+	return x
 }
 
 // accuses reports whether the transition of a step is held against the instance, or may be once it has its verdict.

@@ -120,7 +120,7 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 		s.countUnplaced(rec, c)
 	}
 	if len(steps) == 1 {
-		marker{s}.excuseByUnplaced(rec, p, c, req)
+		marker{s}.excuseByUnplaced(rec, p, c, req, near)
 	}
 	req.flags &^= movable
 	return res, false

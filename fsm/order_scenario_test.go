@@ -14,7 +14,8 @@ import (
 
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
 // beginning of the scenario, and `db=1` makes it the time of a commit in that database. `doubt=20s` is the doubt about the time, and
-// `by=a pid=1` the replica and its process. With `missing=refused`, the shard only hears that the step is missing.
+// `by=a pid=1` the replica and its process, and `v=1` the version of a row.
+// With `missing=refused`, the shard only hears that the step is missing.
 func TestOrderScenarios(t *testing.T) {
 	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
@@ -40,6 +41,9 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	}
 	if step := cmd.GetStep(); step != nil {
 		step.EventTime, step.DoubtMillis = at, doubt
+		if a.value("v") != "" {
+			step.Version = new(a.number("v"))
+		}
 		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.value("by")}, a.value("pid"), "", nil))
 	}
 	if why := a.value("missing"); why != "" {

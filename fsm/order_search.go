@@ -48,9 +48,10 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 	}
 	o.tryMoments()
 	o.tryDoubts()
+	byTime := *o
 	o.tryClocks()
 	if s.entry.level >= feature.CloseSteps {
-		o.trySwaps()
+		o.trySwapsBeside(byTime)
 	}
 	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil

@@ -63,6 +63,21 @@ type swapSearch struct {
 	tried    [][]int
 }
 
+// trySwapsBeside tries swaps in the best order, and in that of a search which has not tried the order of arrival. That order may
+// cure one fault, and stand in the way of the swap that cures all.
+func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
+	asArrived := o.best != byTime.best
+	o.trySwaps()
+	if !asArrived || len(o.faults) == 0 {
+		return
+	}
+	other := new(byTime)
+	other.trySwaps()
+	if len(other.faults) < len(o.faults) {
+		*o = *other
+	}
+}
+
 // trySwaps swaps close steps as long as that leaves only some of the faults, and no others.
 func (o *orderSearch) trySwaps() {
 	if len(o.faults) == 0 {
@@ -70,9 +85,15 @@ func (o *orderSearch) trySwaps() {
 	}
 	best := timeline.Arrange(o.steps)
 	w := swapSearch{orderSearch: o, original: best, tried: [][]int{best}}
+	if !w.anySwappable() {
+		return
+	}
 	before := w.asBefore()
 	if _, better := w.weigh(before); better {
 		best = before
+	}
+	if cured := w.fit(); cured != nil {
+		best = cured
 	}
 	for place := w.firstFault(best, o.faults, 0); place < len(best); place = w.firstFault(best, o.faults, place+1) {
 		if cured := w.cure(best, place); cured != nil {
@@ -85,6 +106,51 @@ func (o *orderSearch) trySwaps() {
 func (w *swapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
 	return h.at(a.Seq).isCloseTo(h.at(b.Seq)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+}
+
+// anySwappable reports whether there is another order at all.
+func (w *swapSearch) anySwappable() bool {
+	for place := 1; place < len(w.original); place++ {
+		if w.maySwap(w.original[place-1], w.original[place]) {
+			return true
+		}
+	}
+	return false
+}
+
+// fit is cure from an order without forbidden transitions. Finding that order takes no replay.
+func (w *swapSearch) fit() []int {
+	if len(w.faults) == 0 {
+		return nil
+	}
+	h, start := &w.draft.history, w.base.State
+	if len(w.begins) > 0 {
+		start = h.at(w.begins[0].seq).t.To
+	}
+	list := timeline.Swappable(w.maySwap).Fitting(w.original, start, func(state string, i int) string {
+		steps, err := w.judge.planAgain(nil, w.rec.key, w.p, state, h.at(w.steps[i].Seq))
+		if err != nil {
+			return ""
+		}
+		for _, st := range steps {
+			if !w.p.allowsByName(st.t) {
+				return ""
+			}
+			state = st.t.To
+		}
+		return state
+	})
+	if list == nil {
+		return nil
+	}
+	faults, better := w.weigh(list)
+	if better {
+		return list
+	}
+	if place := w.firstFault(list, faults, 0); place < len(list) {
+		return w.cure(list, place)
+	}
+	return nil
 }
 
 // asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.

@@ -85,3 +85,25 @@ func TestSwapsAgainstAllOrders(t *testing.T) {
 		}
 	}
 }
+
+// TestNoHandoverIsAccused lets each process take its time up to 80 ms after its step, and the steps arrive in any order.
+func TestNoHandoverIsAccused(t *testing.T) {
+	dice := rand.New(rand.NewPCG(seed.First(), 3))
+	for range long.Pick(600, 6000) {
+		var lines []string
+		happened := 10_001
+		for process, action := range correctRental(dice, dice.IntN(6)) {
+			happened += []int{10, 50, 400}[dice.IntN(3)]
+			lines = append(lines, fmt.Sprintf("%s n=1 t=%dms by=%d", action, happened+10*dice.IntN(9), process))
+		}
+		r := newRental(t, "rental", FeatureLevel)
+		r.play("begin")
+		for _, i := range dice.Perm(len(lines)) {
+			r.play(lines[i])
+		}
+		r.play("wait")
+		if got := r.outcome(); got != "" && got != "(order)" {
+			t.Errorf("%q after %s", got, r)
+		}
+	}
+}

@@ -104,7 +104,7 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 	m, err := backup.Create(ctx, c, dir, time.Now, silent)
 	noError(t, err)
 	restored := dial(startOne(t, func(*Config) {}))
-	_, err = backup.Restore(ctx, restored, dir, m.Name, backup.RestoreOptions{Progress: silent})
+	_, err = backup.Restore(ctx, restored, dir, m.Name, backup.RestoreOptions{NothingLost: true, Progress: silent})
 	noError(t, err)
 	wantHistory(ctx, t, restored, sent)
 	for id, want := range observed {

@@ -131,11 +131,19 @@ func TestRollout(t *testing.T) {
 			s.takes(id, "init", "pay", "ship")
 		}
 		s.says(cli.ExitOK, finishSale, "4 running instances stayed")
+		s.says(cli.ExitOK, "deviations", `keep its version 2: rule "packed"`)
 		s.takes("stays", "sign")
 		s.says(cli.ExitOK, `spec migrate sale --where 'id == "migrates"'`, "1 with unchecked rules")
 		s.takes("migrates", "sign")
 		s.with(saleWeighs+rules).says(cli.ExitOK, beginSale)
 		s.takes("joins", "weigh", "sign")
+	})
+	run("an instance that lacks a step keeps both ways", func(s rollingShop) {
+		s.with(salePacks).says(cli.ExitOK, beginSale)
+		s.takes("a", "init", "pay")
+		s.says(cli.ExitFailed, "instance transition a ship --data note="+oversized)
+		s.says(cli.ExitOK, finishSale, "1 running instance stayed")
+		s.says(cli.ExitOK, "instance transition a sign", "was not checked")
 	})
 	run("totals go on", func(s rollingShop) {
 		const limit = "rules: [{name: few, action: weigh, require: count.weigh < %d}]"

@@ -281,7 +281,7 @@ func TestTheClocksComeBack(t *testing.T) {
 
 		c = singleNode(t, func(*server.Config) {})
 		cl = c.Client()
-		if _, err := backup.Restore(testContext(t), cl, dir, m.Name, backup.RestoreOptions{Progress: silent, ResetTime: true}); err != nil {
+		if _, err := backup.Restore(testContext(t), cl, dir, m.Name, backup.RestoreOptions{Progress: silent, ResetTime: true, NothingLost: true}); err != nil {
 			t.Fatal(err)
 		}
 		wantOnce(cl, "after-the-restore")

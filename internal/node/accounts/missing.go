@@ -37,6 +37,9 @@ func MarkOfRefused(namespace string, r *spexv1.TransitionRequest, why typesv1.Re
 		Action: r.GetAction(), RequestId: r.GetRequestId(), Incarnation: r.GetIncarnation(), DoubtMillis: r.GetDoubtMillis(),
 		Specs: specs, Stamp: string(provenance.OfProcess(r.GetSender(), r.GetProcess(), "", nil)),
 	}
+	if r.Version != nil {
+		step.Version = new(*r.Version)
+	}
 	if r.GetBegins() {
 		step.Action = spec.Initialisation
 	} else if spec.CheckState("to_state", r.GetToState()) == nil {

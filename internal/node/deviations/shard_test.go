@@ -52,7 +52,8 @@ func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
 		if err := shard.Restore(snapshotOf(t, &statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}, e.Record())); err != nil {
 			t.Fatal(err)
 		}
-		if parts := OfShard(shard, catalog, &spexv1.ListDeviationsRequest{Namespace: "shop"}, 10, now).List; len(parts) != tt.parts {
+		req := &spexv1.ListDeviationsRequest{Namespace: "shop", Periods: &spexv1.Periods{}}
+		if parts := OfShard(shard, catalog, req, 10, now).List; len(parts) != tt.parts {
 			t.Errorf("%+v: %v", tt, parts)
 		}
 	}

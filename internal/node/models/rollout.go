@@ -180,6 +180,9 @@ func selectMovable(versions []fsm.SpecView, target *typesv1.Specification, numbe
 		}
 		except, ok := rollout.Movable(v.Definition, target)
 		term := fmt.Sprintf("spec_version == %d", v.Key.Version)
+		if from == 0 { // the missing step may have gone the other way
+			term += " && !lacks_step"
+		}
 		for _, state := range except {
 			term += " && state != " + strconv.Quote(state)
 		}

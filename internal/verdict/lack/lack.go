@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -60,6 +61,7 @@ func (all Steps) With(m *statev1.MissingStep) Steps {
 		last.Actions = nil
 	}
 	last.From, last.Until = min(last.From, m.From), max(last.Until, m.Until)
+	last.Version = nil
 	last.MayLower = last.MayLower || m.MayLower
 	if last.EventTime == 0 {
 		last.EventTime = m.EventTime
@@ -86,7 +88,10 @@ func (all Steps) Find(like *statev1.MissingStep) int {
 	}
 	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
 		otherProcess := m.Process != 0 && like.Process != 0 && m.Process != like.Process
-		return m.Event != 0 && m.Event == like.Event && !otherProcess
+		otherVersion := m.Version != nil && like.Version != nil && *m.Version != *like.Version
+		bothDropped := m.Reason == Dropped && like.Reason == Dropped && m.Request != like.Request // a client names each step once
+		distinct := otherProcess || otherVersion || bothDropped
+		return m.Event != 0 && m.Event == like.Event && !distinct
 	})
 }
 
@@ -110,10 +115,14 @@ func (all Steps) Reason() string { return all[len(all)-1].Reason }
 
 // Before returns the steps that may have happened before a stored step. The tolerance of the clocks counts only for a step that
 // arrived after the mark, since the order of arrival speaks for the missing step then.
-func (all Steps) Before(seq uint64, at, tolerance int64) Steps {
+func (all Steps) Before(st timeline.Step) Steps {
+	seq, at, tolerance := st.Seq, st.Time+st.Doubt, st.Tolerance
 	return all.where(func(m *statev1.MissingStep) bool {
+		if m.Version != nil && st.OnlyByVersion && *m.Version != st.Version[0] {
+			return *m.Version < st.Version[0]
+		}
 		if seq > m.Seq {
-			return m.EventTime == 0 || m.From <= at+tolerance
+			return m.EventTime == 0 || m.From-tolerance <= at
 		}
 		return m.EventTime != 0 && m.From <= at
 	})

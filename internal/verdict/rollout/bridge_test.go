@@ -51,6 +51,7 @@ func TestBridge(t *testing.T) {
 		"another condition":     {ships + once, ships + rule("action: pay, require: data.n > 1"), "(count.pay == 0) || (data.n > 1)"},
 		"a narrower rule":       {ships + once, ships + rule("action: pay, when: data.n > 1, require: count.pay == 0"), "when: data.n > 1"},
 		"too long":              {ships + once, ships + rule("action: pay, require: data.n"+strings.Repeat(" + 1", 30)+" > 0"), suspended},
+		"a further total":       {ships + once, packs + rule("action: pay, require: count.pay + count.pack == 0"), checked},
 		"a total of one way":    {ships + once, packs + rule("action: pay, require: count.pack == 0"), suspended},
 		"another deadline":      {ships + rule("action: pay, expect: ship, within: 2d"), packs + rule("action: pay, expect: pack, within: 1h"), "expect: [ship, pack] within: 2d"},
 		"a new step's deadline": {ships, packs + rule("action: pack, expect: ship, within: 1h"), checked},

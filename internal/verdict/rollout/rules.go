@@ -97,7 +97,7 @@ func (p pair) join() (r spec.Rule, ok bool) {
 		Require: a.Require, Expect: extend(a.Expect, b.GetExpect()), Within: a.Within, When: a.When,
 	}
 	switch {
-	case countsWhatLacks(a, p.other) || countsWhatLacks(b, p.own):
+	case countsWhatLacks(a, p.other) && !countsAllOf(a, b), countsWhatLacks(b, p.own) && !countsAllOf(b, a):
 		return r, false
 	case b == nil && len(a.Expect) > 0:
 		// The code of the other version may go on with the instance, and do so by an action of its own.
@@ -123,6 +123,15 @@ func countsWhatLacks(r *typesv1.Rule, v *version) bool {
 	return slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool {
 		return in.Action != "" && v.lacks(in.Action) && !slices.Contains(r.Actions, in.Action)
 	})
+}
+
+// countsAllOf reports whether a condition reads every action that its twin reads. It then sees all steps that matter, whichever code
+// has taken them. twin may be nil.
+func countsAllOf(r, twin *typesv1.Rule) bool {
+	unread := func(theirs *typesv1.Instruction) bool {
+		return theirs.Action != "" && !slices.ContainsFunc(r.Program, func(in *typesv1.Instruction) bool { return in.Action == theirs.Action })
+	}
+	return twin.GetRequire() != "" && !slices.ContainsFunc(twin.Program, unread)
 }
 
 // extend returns a copy of a list, with the further names that it lacks. It keeps the order, by which rules are compared.

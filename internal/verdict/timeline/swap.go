@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -81,4 +82,41 @@ func (may Swappable) pull(list []int, from, to int) []int {
 		return nil
 	}
 	return slices.Concat(list[:to], pulled, passed, list[from+1:])
+}
+
+const (
+	// maxAhead bounds how many steps one step overtakes in Fitting, and maxDeadEnds how often that search turns back.
+	maxAhead    = 8
+	maxDeadEnds = 256
+)
+
+// Fitting returns an arrangement in which each step is allowed in the state before it, or nil if it finds none. It swaps as late as
+// it can. leads returns the state after a step, or "" if the step is forbidden.
+func (may Swappable) Fitting(list []int, start string, leads func(state string, step int) string) []int {
+	deadEnds := map[string]bool{}
+	var search func(state string, rest []int) ([]int, bool)
+	search = func(state string, rest []int) ([]int, bool) {
+		next := rest[:min(len(rest), maxAhead)]
+		place := fmt.Sprint(len(rest), next, state)
+		for n, i := range next {
+			if deadEnds[place] || len(deadEnds) >= maxDeadEnds {
+				return nil, false
+			}
+			if slices.ContainsFunc(next[:n], func(k int) bool { return !may(i, k) }) {
+				continue
+			}
+			after := leads(state, i)
+			if after == "" {
+				continue
+			}
+			if backwards, found := search(after, slices.Concat(rest[:n], rest[n+1:])); found {
+				return append(backwards, i), true
+			}
+		}
+		deadEnds[place] = true
+		return nil, len(rest) == 0
+	}
+	fitting, _ := search(start, list)
+	slices.Reverse(fitting)
+	return fitting
 }

@@ -16,6 +16,8 @@ import (
 const (
 	// Rollout is the kind of the line of an open rollout. Somebody has asked for it, so it is always known, and fails no gate.
 	Rollout = "rollout"
+	// Suspended is the kind of the line for what a rollout that has ended did not check. It is always known too.
+	Suspended = "suspended"
 	// Exposed is the kind of the parts in which shards count the instances that could be accused of what the newest version allows.
 	Exposed = "exposed"
 
@@ -30,6 +32,7 @@ func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
 		v := f.Specs[c.Spec].newest()
 		r := v.Definition.GetRollout()
 		if r == nil {
+			resp.MarkedBlindSpots = append(resp.MarkedBlindSpots, f.endedRollout(c.Spec)...)
 			continue
 		}
 		open++
@@ -46,6 +49,21 @@ func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
 	if open > 0 {
 		resp.Summary.Headline += "; " + wording.Count(open, "rollout") + " open"
 	}
+}
+
+// endedRollout returns the line for the rollout before the newest version, if that has suspended anything.
+func (f Findings) endedRollout(spec string) []*spexv1.BlindSpot {
+	versions := f.Specs[spec].Versions
+	if len(versions) < 2 || len(versions[1].Definition.GetRollout().GetSuspended()) == 0 {
+		return nil
+	}
+	v := versions[1]
+	text := fmt.Sprintf("The last rollout has ended. Not checked during it, and for the instances that keep its version %d: %s.",
+		v.Number, NameSuspended(v.Definition.Rollout.Suspended))
+	return []*spexv1.BlindSpot{{
+		Id: ledger.IDOf(spec, Suspended), Kind: Suspended, Spec: spec, SpecVersion: v.Number, State: Known, Group: groupSpecification,
+		Text: text, Where: fmt.Sprintf("spec_version == %d", v.Number), Remedy: "This line ends with the next version.",
+	}}
 }
 
 // NameSuspended lists the first of the rules and timeouts that a rollout suspends, and counts the others.

@@ -4439,7 +4439,9 @@ type MissingStep struct {
 	// Such steps are known to have negative amounts at times, so this one may have lowered a sum.
 	MayLower bool `protobuf:"varint,10,opt,name=may_lower,json=mayLower,proto3" json:"may_lower,omitempty"`
 	// A hash of the process that has sent the step, or 0. A step of another process at the same time is another step.
-	Process       uint64 `protobuf:"varint,11,opt,name=process,proto3" json:"process,omitempty"`
+	Process uint64 `protobuf:"varint,11,opt,name=process,proto3" json:"process,omitempty"`
+	// See spex.v1.TransitionRequest.
+	Version       *uint64 `protobuf:"varint,12,opt,name=version,proto3,oneof" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4551,6 +4553,13 @@ func (x *MissingStep) GetProcess() uint64 {
 	return 0
 }
 
+func (x *MissingStep) GetVersion() uint64 {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return 0
+}
+
 // Possibilities is what the missing steps of an instance may have done so far.
 type Possibilities struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4559,7 +4568,9 @@ type Possibilities struct {
 	// What missing steps without a known action may have been, sorted.
 	Actions []string `protobuf:"bytes,2,rep,name=actions,proto3" json:"actions,omitempty"`
 	// A finding is unchecked, since a missing step could explain it.
-	Excused       bool `protobuf:"varint,3,opt,name=excused,proto3" json:"excused,omitempty"`
+	Excused bool `protobuf:"varint,3,opt,name=excused,proto3" json:"excused,omitempty"`
+	// A late step was taken at the end, so its true place is unchecked.
+	Unplaced      bool `protobuf:"varint,4,opt,name=unplaced,proto3" json:"unplaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4611,6 +4622,13 @@ func (x *Possibilities) GetActions() []string {
 func (x *Possibilities) GetExcused() bool {
 	if x != nil {
 		return x.Excused
+	}
+	return false
+}
+
+func (x *Possibilities) GetUnplaced() bool {
+	if x != nil {
+		return x.Unplaced
 	}
 	return false
 }
@@ -6560,7 +6578,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
 	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
-	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\x97\x02\n" +
+	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xc2\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -6574,11 +6592,15 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05specs\x18\t \x03(\tR\x05specs\x12\x1b\n" +
 	"\tmay_lower\x18\n" +
 	" \x01(\bR\bmayLower\x12\x18\n" +
-	"\aprocess\x18\v \x01(\x04R\aprocess\"[\n" +
+	"\aprocess\x18\v \x01(\x04R\aprocess\x12\x1d\n" +
+	"\aversion\x18\f \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
+	"\n" +
+	"\b_version\"w\n" +
 	"\rPossibilities\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
 	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +
-	"\aexcused\x18\x03 \x01(\bR\aexcused\"\xd5\x03\n" +
+	"\aexcused\x18\x03 \x01(\bR\aexcused\x12\x1a\n" +
+	"\bunplaced\x18\x04 \x01(\bR\bunplaced\"\xd5\x03\n" +
 	"\n" +
 	"SavedState\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
@@ -7034,6 +7056,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
 	}
+	file_spex_state_v1_snapshot_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -2122,6 +2122,11 @@ func (m *MissingStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Version != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.Version))
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.Process != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Process))
 		i--
@@ -2224,6 +2229,16 @@ func (m *Possibilities) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Unplaced {
+		i--
+		if m.Unplaced {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x20
 	}
 	if m.Excused {
 		i--
@@ -3767,6 +3782,9 @@ func (m *MissingStep) SizeVT() (n int) {
 	if m.Process != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Process))
 	}
+	if m.Version != nil {
+		n += 1 + protohelpers.SizeOfVarint(uint64(*m.Version))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3790,6 +3808,9 @@ func (m *Possibilities) SizeVT() (n int) {
 		}
 	}
 	if m.Excused {
+		n += 2
+	}
+	if m.Unplaced {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -9751,6 +9772,26 @@ func (m *MissingStep) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Version", wireType)
+			}
+			var v uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Version = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9886,6 +9927,26 @@ func (m *Possibilities) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Excused = bool(v != 0)
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unplaced", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unplaced = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

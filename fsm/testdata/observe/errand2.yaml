@@ -1,0 +1,7 @@
+name: rental
+model: specification
+transitions:
+  - [new, pay, paid]
+  - [paid, check, checked]
+  - [checked, close, closed]
+  - [closed, file, filed]
