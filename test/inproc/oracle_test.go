@@ -247,6 +247,18 @@ type oracleRun struct {
 	steps []ruling
 	held  []sentStep
 	lost  []string
+	// lacks is set once a step was refused or lost, and undecided once a forbidden step has followed, which that step might explain.
+	lacks, undecided bool
+}
+
+// decides reports whether the oracle knows the results of some further requests. Missing steps have an oracle in package fsm.
+func (o oracleRun) decides(list []sentStep) bool {
+	o.steps, o.held, o.lost = slices.Clone(o.steps), slices.Clone(o.held), nil
+	for _, s := range list {
+		o.receive(s)
+	}
+	o.endHolds()
+	return !o.undecided
 }
 
 func (o *oracleRun) state() string {
@@ -286,11 +298,13 @@ func (o *oracleRun) store(s sentStep) bool {
 	if r.to == "" {
 		choices := o.rules.choices(r.from, r.action)
 		if len(choices) > 1 {
+			o.lacks = true
 			return false
 		}
 		r.to = choices[0]
 	}
 	r.conformance, r.rule = o.rules.judge(r.move)
+	o.undecided = o.undecided || o.lacks && r.conformance == "forbidden"
 	idle := r.action == internalAction && r.from == r.to
 	if seq := o.seq(s.cause); seq > 0 && !idle && r.conformance != "forbidden" {
 		if then := o.steps[seq-1].to; o.rules.knows(then) && !o.rules.enables(then, r.action) {

@@ -138,6 +138,9 @@ func (tr *trial) walk(o *oracleRun) {
 	if chained {
 		tr.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	}
+	for !o.decides(list) {
+		list = list[:len(list)-1]
+	}
 	for _, s := range list {
 		tr.deliver(o, s)
 	}
