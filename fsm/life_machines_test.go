@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/testkit/bare"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -209,7 +210,15 @@ func (l *life) restore() {
 	l.form(pick(l, l.level(), fsm.FeatureLevel))
 	_, err = backup.Restore(l.t.Context(), l.forBackups(), dir, manifest.Name, opts)
 	l.must(err)
-	if diff := differences(l.holdings(compared...), before); diff != "" {
+	after := l.holdings(compared...)
+	if resetsTime { // nothing tells any more whether pruning can be the cause, so such a line may end with its instances
+		for _, b := range l.list(l.deviations(0), audited.namespace).GetMarkedBlindSpots() {
+			if name := triage.RuleUnchecked + " " + b.GetId(); before[name] != "" {
+				after[name] = fmt.Sprint(b.GetCount())
+			}
+		}
+	}
+	if diff := differences(after, before); diff != "" {
 		l.failf("a restore has changed%s", diff)
 	}
 }
