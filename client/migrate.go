@@ -52,7 +52,7 @@ func (c *Client) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutReq
 	req = &spexv1.ChangeRolloutRequest{Namespace: c.opts.Namespace, Spec: req.GetSpec(), Action: req.GetAction(), Document: req.GetDocument()}
 	resp, err := unary(ctx, c, call{name: "ChangeRollout", write: true}, req,
 		func(ep *endpoint) rpc[spexv1.ChangeRolloutRequest, spexv1.ChangeRolloutResponse] {
-			return spexv1.NewMigrationServiceClient(ep.conn).ChangeRollout
+			return spexv1.NewRolloutServiceClient(ep.conn).ChangeRollout
 		})
 	c.sawCatalog(resp.GetApplied().GetCatalogIndex())
 	return resp, err

@@ -53,7 +53,7 @@ http:
     - selector: spex.v1.MigrationService.MigrateInstances
       post: /v1/namespaces/{namespace}/specifications/{spec}/migrate
       body: "*"
-    - selector: spex.v1.MigrationService.ChangeRollout
+    - selector: spex.v1.RolloutService.ChangeRollout
       post: /v1/namespaces/{namespace}/specifications/{spec}/rollout
       body: "*"
 

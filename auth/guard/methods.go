@@ -80,7 +80,7 @@ var Methods = map[string]Method{
 	spexv1.ErasureService_EraseInstances_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	spexv1.ErasureService_GetErasure_FullMethodName:     {Role: auth.Owner, Place: Filtered},
 
-	spexv1.MigrationService_ChangeRollout_FullMethodName:    {Role: auth.Owner, Place: Named},
+	spexv1.RolloutService_ChangeRollout_FullMethodName:      {Role: auth.Owner, Place: Named},
 	spexv1.MigrationService_TrySpecification_FullMethodName: {Role: auth.Owner, Place: Named},
 	spexv1.MigrationService_MigrateInstances_FullMethodName: {Role: auth.Owner, Place: Named},
 

@@ -181,6 +181,7 @@ func (a *API) register() error {
 		gateway.RegisterErasureServiceHandlerClient(ctx, a.mux, spexv1.NewErasureServiceClient(conn)),
 		gateway.RegisterShardServiceHandlerClient(ctx, a.mux, spexv1.NewShardServiceClient(conn)),
 		gateway.RegisterMigrationServiceHandlerClient(ctx, a.mux, spexv1.NewMigrationServiceClient(conn)),
+		gateway.RegisterRolloutServiceHandlerClient(ctx, a.mux, spexv1.NewRolloutServiceClient(conn)),
 	)
 	for _, r := range []struct {
 		method, path string

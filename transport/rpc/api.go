@@ -276,6 +276,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	if migrations, ok := backend.(Migrations); ok {
 		spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: migrations})
 	}
+	if changer, ok := backend.(rollouts); ok {
+		spexv1.RegisterRolloutServiceServer(server, &rolloutServer{backend: changer})
+	}
 	if shards, ok := backend.(Shards); ok {
 		spexv1.RegisterShardServiceServer(server, &shardServer{backend: shards})
 	}

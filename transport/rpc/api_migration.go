@@ -38,20 +38,22 @@ func (s *migrationServer) MigrateInstances(ctx context.Context, req *spexv1.Migr
 	return s.backend.MigrateInstances(ctx, req)
 }
 
-// rollouts is an optional part of Migrations.
+// rollouts is an optional part of a Backend.
 type rollouts interface {
 	ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest, s *typesv1.Specification) (*spexv1.ChangeRolloutResponse, error)
 }
 
+// rolloutServer serves RolloutService.
+type rolloutServer struct {
+	spexv1.UnimplementedRolloutServiceServer
+	backend rollouts
+}
+
 // ChangeRollout begins, finishes or aborts a rollout.
-func (s *migrationServer) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest) (*spexv1.ChangeRolloutResponse, error) {
-	backend, ok := s.backend.(rollouts)
-	if !ok {
-		return s.UnimplementedMigrationServiceServer.ChangeRollout(ctx, req)
-	}
+func (s *rolloutServer) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRequest) (*spexv1.ChangeRolloutResponse, error) {
 	compiled, err := api.CheckRollout(req)
 	if err != nil {
 		return nil, err
 	}
-	return backend.ChangeRollout(ctx, req, compiled)
+	return s.backend.ChangeRollout(ctx, req, compiled)
 }

@@ -964,10 +964,11 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\x1aROLLOUT_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14ROLLOUT_ACTION_BEGIN\x10\x01\x12\x19\n" +
 	"\x15ROLLOUT_ACTION_FINISH\x10\x02\x12\x18\n" +
-	"\x14ROLLOUT_ACTION_ABORT\x10\x032\x94\x02\n" +
+	"\x14ROLLOUT_ACTION_ABORT\x10\x032\xc4\x01\n" +
 	"\x10MigrationService\x12W\n" +
 	"\x10TrySpecification\x12 .spex.v1.TrySpecificationRequest\x1a!.spex.v1.TrySpecificationResponse\x12W\n" +
-	"\x10MigrateInstances\x12 .spex.v1.MigrateInstancesRequest\x1a!.spex.v1.MigrateInstancesResponse\x12N\n" +
+	"\x10MigrateInstances\x12 .spex.v1.MigrateInstancesRequest\x1a!.spex.v1.MigrateInstancesResponse2`\n" +
+	"\x0eRolloutService\x12N\n" +
 	"\rChangeRollout\x12\x1d.spex.v1.ChangeRolloutRequest\x1a\x1e.spex.v1.ChangeRolloutResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
 
 var (
@@ -1014,10 +1015,10 @@ var file_spex_v1_migration_proto_depIdxs = []int32{
 	14, // 9: spex.v1.ChangeRolloutResponse.applied:type_name -> spex.v1.ApplySpecificationResponse
 	1,  // 10: spex.v1.MigrationService.TrySpecification:input_type -> spex.v1.TrySpecificationRequest
 	5,  // 11: spex.v1.MigrationService.MigrateInstances:input_type -> spex.v1.MigrateInstancesRequest
-	8,  // 12: spex.v1.MigrationService.ChangeRollout:input_type -> spex.v1.ChangeRolloutRequest
+	8,  // 12: spex.v1.RolloutService.ChangeRollout:input_type -> spex.v1.ChangeRolloutRequest
 	2,  // 13: spex.v1.MigrationService.TrySpecification:output_type -> spex.v1.TrySpecificationResponse
 	6,  // 14: spex.v1.MigrationService.MigrateInstances:output_type -> spex.v1.MigrateInstancesResponse
-	9,  // 15: spex.v1.MigrationService.ChangeRollout:output_type -> spex.v1.ChangeRolloutResponse
+	9,  // 15: spex.v1.RolloutService.ChangeRollout:output_type -> spex.v1.ChangeRolloutResponse
 	13, // [13:16] is the sub-list for method output_type
 	10, // [10:13] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
@@ -1039,7 +1040,7 @@ func file_spex_v1_migration_proto_init() {
 			NumEnums:      1,
 			NumMessages:   10,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_spex_v1_migration_proto_goTypes,
 		DependencyIndexes: file_spex_v1_migration_proto_depIdxs,

@@ -21,7 +21,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	MigrationService_TrySpecification_FullMethodName = "/spex.v1.MigrationService/TrySpecification"
 	MigrationService_MigrateInstances_FullMethodName = "/spex.v1.MigrationService/MigrateInstances"
-	MigrationService_ChangeRollout_FullMethodName    = "/spex.v1.MigrationService/ChangeRollout"
 )
 
 // MigrationServiceClient is the client API for MigrationService service.
@@ -35,9 +34,6 @@ type MigrationServiceClient interface {
 	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
 	// repeated.
 	MigrateInstances(ctx context.Context, in *MigrateInstancesRequest, opts ...grpc.CallOption) (*MigrateInstancesResponse, error)
-	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
-	// next, with the version and the expression of the response. The call may be repeated. It needs feature level 11.
-	ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error)
 }
 
 type migrationServiceClient struct {
@@ -68,16 +64,6 @@ func (c *migrationServiceClient) MigrateInstances(ctx context.Context, in *Migra
 	return out, nil
 }
 
-func (c *migrationServiceClient) ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ChangeRolloutResponse)
-	err := c.cc.Invoke(ctx, MigrationService_ChangeRollout_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // MigrationServiceServer is the server API for MigrationService service.
 // All implementations must embed UnimplementedMigrationServiceServer
 // for forward compatibility.
@@ -89,9 +75,6 @@ type MigrationServiceServer interface {
 	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
 	// repeated.
 	MigrateInstances(context.Context, *MigrateInstancesRequest) (*MigrateInstancesResponse, error)
-	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
-	// next, with the version and the expression of the response. The call may be repeated. It needs feature level 11.
-	ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error)
 	mustEmbedUnimplementedMigrationServiceServer()
 }
 
@@ -107,9 +90,6 @@ func (UnimplementedMigrationServiceServer) TrySpecification(context.Context, *Tr
 }
 func (UnimplementedMigrationServiceServer) MigrateInstances(context.Context, *MigrateInstancesRequest) (*MigrateInstancesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MigrateInstances not implemented")
-}
-func (UnimplementedMigrationServiceServer) ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ChangeRollout not implemented")
 }
 func (UnimplementedMigrationServiceServer) mustEmbedUnimplementedMigrationServiceServer() {}
 func (UnimplementedMigrationServiceServer) testEmbeddedByValue()                          {}
@@ -168,24 +148,6 @@ func _MigrationService_MigrateInstances_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
-func _MigrationService_ChangeRollout_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ChangeRolloutRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(MigrationServiceServer).ChangeRollout(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: MigrationService_ChangeRollout_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(MigrationServiceServer).ChangeRollout(ctx, req.(*ChangeRolloutRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // MigrationService_ServiceDesc is the grpc.ServiceDesc for MigrationService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -201,9 +163,115 @@ var MigrationService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "MigrateInstances",
 			Handler:    _MigrationService_MigrateInstances_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "spex/v1/migration.proto",
+}
+
+const (
+	RolloutService_ChangeRollout_FullMethodName = "/spex.v1.RolloutService/ChangeRollout"
+)
+
+// RolloutServiceClient is the client API for RolloutService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// RolloutService lets a workflow change during a deployment. It needs feature level 11.
+type RolloutServiceClient interface {
+	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
+	// next, with the version and the expression of the response. The call may be repeated.
+	ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error)
+}
+
+type rolloutServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewRolloutServiceClient(cc grpc.ClientConnInterface) RolloutServiceClient {
+	return &rolloutServiceClient{cc}
+}
+
+func (c *rolloutServiceClient) ChangeRollout(ctx context.Context, in *ChangeRolloutRequest, opts ...grpc.CallOption) (*ChangeRolloutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeRolloutResponse)
+	err := c.cc.Invoke(ctx, RolloutService_ChangeRollout_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// RolloutServiceServer is the server API for RolloutService service.
+// All implementations must embed UnimplementedRolloutServiceServer
+// for forward compatibility.
+//
+// RolloutService lets a workflow change during a deployment. It needs feature level 11.
+type RolloutServiceServer interface {
+	// ChangeRollout begins, finishes or aborts a rollout, in which old and new code may handle all instances. Call MigrateInstances
+	// next, with the version and the expression of the response. The call may be repeated.
+	ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error)
+	mustEmbedUnimplementedRolloutServiceServer()
+}
+
+// UnimplementedRolloutServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedRolloutServiceServer struct{}
+
+func (UnimplementedRolloutServiceServer) ChangeRollout(context.Context, *ChangeRolloutRequest) (*ChangeRolloutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeRollout not implemented")
+}
+func (UnimplementedRolloutServiceServer) mustEmbedUnimplementedRolloutServiceServer() {}
+func (UnimplementedRolloutServiceServer) testEmbeddedByValue()                        {}
+
+// UnsafeRolloutServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RolloutServiceServer will
+// result in compilation errors.
+type UnsafeRolloutServiceServer interface {
+	mustEmbedUnimplementedRolloutServiceServer()
+}
+
+func RegisterRolloutServiceServer(s grpc.ServiceRegistrar, srv RolloutServiceServer) {
+	// If the following call panics, it indicates UnimplementedRolloutServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&RolloutService_ServiceDesc, srv)
+}
+
+func _RolloutService_ChangeRollout_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeRolloutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RolloutServiceServer).ChangeRollout(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RolloutService_ChangeRollout_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RolloutServiceServer).ChangeRollout(ctx, req.(*ChangeRolloutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// RolloutService_ServiceDesc is the grpc.ServiceDesc for RolloutService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var RolloutService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "spex.v1.RolloutService",
+	HandlerType: (*RolloutServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "ChangeRollout",
-			Handler:    _MigrationService_ChangeRollout_Handler,
+			Handler:    _RolloutService_ChangeRollout_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

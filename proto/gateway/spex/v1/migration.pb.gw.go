@@ -158,7 +158,7 @@ func local_request_MigrationService_MigrateInstances_0(ctx context.Context, mars
 	return msg, metadata, err
 }
 
-func request_MigrationService_ChangeRollout_0(ctx context.Context, marshaler runtime.Marshaler, client extSpexv1.MigrationServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func request_RolloutService_ChangeRollout_0(ctx context.Context, marshaler runtime.Marshaler, client extSpexv1.RolloutServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq extSpexv1.ChangeRolloutRequest
 		metadata runtime.ServerMetadata
@@ -190,7 +190,7 @@ func request_MigrationService_ChangeRollout_0(ctx context.Context, marshaler run
 	return msg, metadata, err
 }
 
-func local_request_MigrationService_ChangeRollout_0(ctx context.Context, marshaler runtime.Marshaler, server extSpexv1.MigrationServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+func local_request_RolloutService_ChangeRollout_0(ctx context.Context, marshaler runtime.Marshaler, server extSpexv1.RolloutServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq extSpexv1.ChangeRolloutRequest
 		metadata runtime.ServerMetadata
@@ -265,25 +265,35 @@ func RegisterMigrationServiceHandlerServer(ctx context.Context, mux *runtime.Ser
 		}
 		forward_MigrationService_MigrateInstances_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_MigrationService_ChangeRollout_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+
+	return nil
+}
+
+// RegisterRolloutServiceHandlerServer registers the http handlers for service RolloutService to "mux".
+// UnaryRPC     :call RolloutServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterRolloutServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterRolloutServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server extSpexv1.RolloutServiceServer) error {
+	mux.Handle(http.MethodPost, pattern_RolloutService_ChangeRollout_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
 		var stream runtime.ServerTransportStream
 		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
 		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/spex.v1.MigrationService/ChangeRollout", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/specifications/{spec}/rollout"))
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/spex.v1.RolloutService/ChangeRollout", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/specifications/{spec}/rollout"))
 		if err != nil {
 			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		resp, md, err := local_request_MigrationService_ChangeRollout_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		resp, md, err := local_request_RolloutService_ChangeRollout_0(annotatedContext, inboundMarshaler, server, req, pathParams)
 		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
 		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
 		if err != nil {
 			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
 			return
 		}
-		forward_MigrationService_ChangeRollout_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+		forward_RolloutService_ChangeRollout_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -359,34 +369,79 @@ func RegisterMigrationServiceHandlerClient(ctx context.Context, mux *runtime.Ser
 		}
 		forward_MigrationService_MigrateInstances_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
-	mux.Handle(http.MethodPost, pattern_MigrationService_ChangeRollout_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
-		ctx, cancel := context.WithCancel(req.Context())
-		defer cancel()
-		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/spex.v1.MigrationService/ChangeRollout", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/specifications/{spec}/rollout"))
-		if err != nil {
-			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		resp, md, err := request_MigrationService_ChangeRollout_0(annotatedContext, inboundMarshaler, client, req, pathParams)
-		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
-		if err != nil {
-			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		forward_MigrationService_ChangeRollout_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
-	})
 	return nil
 }
 
 var (
 	pattern_MigrationService_TrySpecification_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "namespaces", "namespace", "specifications", "spec", "try"}, ""))
 	pattern_MigrationService_MigrateInstances_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "namespaces", "namespace", "specifications", "spec", "migrate"}, ""))
-	pattern_MigrationService_ChangeRollout_0    = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "namespaces", "namespace", "specifications", "spec", "rollout"}, ""))
 )
 
 var (
 	forward_MigrationService_TrySpecification_0 = runtime.ForwardResponseMessage
 	forward_MigrationService_MigrateInstances_0 = runtime.ForwardResponseMessage
-	forward_MigrationService_ChangeRollout_0    = runtime.ForwardResponseMessage
+)
+
+// RegisterRolloutServiceHandlerFromEndpoint is same as RegisterRolloutServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterRolloutServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterRolloutServiceHandler(ctx, mux, conn)
+}
+
+// RegisterRolloutServiceHandler registers the http handlers for service RolloutService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterRolloutServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterRolloutServiceHandlerClient(ctx, mux, extSpexv1.NewRolloutServiceClient(conn))
+}
+
+// RegisterRolloutServiceHandlerClient registers the http handlers for service RolloutService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "extSpexv1.RolloutServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "extSpexv1.RolloutServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "extSpexv1.RolloutServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterRolloutServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client extSpexv1.RolloutServiceClient) error {
+	mux.Handle(http.MethodPost, pattern_RolloutService_ChangeRollout_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/spex.v1.RolloutService/ChangeRollout", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/specifications/{spec}/rollout"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_RolloutService_ChangeRollout_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_RolloutService_ChangeRollout_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	return nil
+}
+
+var (
+	pattern_RolloutService_ChangeRollout_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"v1", "namespaces", "namespace", "specifications", "spec", "rollout"}, ""))
+)
+
+var (
+	forward_RolloutService_ChangeRollout_0 = runtime.ForwardResponseMessage
 )
