@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -61,7 +62,7 @@ func (r *rental) apply(cmd *statev1.Command) {
 
 func (r *rental) String() string { return strings.Join(r.lines, "; ") }
 
-// play applies lines that semicolons separate. A step is its action with the options of TestOrderScenarios.
+// play applies lines that semicolons separate. A step is "action" or "action>state", with the options of TestOrderScenarios.
 func (r *rental) play(script string) {
 	for line := range strings.SplitSeq(script, ";") {
 		words := strings.Fields(line)
@@ -82,7 +83,8 @@ func (r *rental) play(script string) {
 		case "begin":
 			words = []string{"init", "a", "rental:1", "t=1s"}
 		default:
-			words = append([]string{"see", "a", words[0], "-"}, words[1:]...)
+			action, state, _ := strings.Cut(words[0], ">")
+			words = append([]string{"see", "a", action, cmp.Or(state, "-")}, words[1:]...)
 		}
 		r.apply(timedLine(args{s: &scenario{T: r.T, now: r.now}, at: line, words: words}, r.shard))
 	}

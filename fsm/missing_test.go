@@ -180,3 +180,12 @@ func TestADryRunKnowsWhatIsMissing(t *testing.T) {
 	_, changes := w.try(byName+"history_limit: 50\n", 10)
 	w.want("changes", changes, "[]")
 }
+
+// A drill relies on this: its steps keep the state of the specification, change that of the model, and have times in any order.
+func TestALateStepThatMovesNothingIsStored(t *testing.T) {
+	r := newRental(t, "rental_learned", feature.MissingSteps)
+	r.play("begin; charge>x n=1 t=10s; charge>y n=1 t=11s; charge>x n=1 t=20s; insure t=21s missing=refused; charge>y n=1 t=15s")
+	if v, _ := r.shard.Instance(rentalKey); v.Seq != 5 {
+		t.Errorf("%d of 5 steps are stored", v.Seq)
+	}
+}

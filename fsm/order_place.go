@@ -138,7 +138,11 @@ func (s *judge) misleadsAtEnd(p *specState, in *instance, t model.Transition, re
 		}
 	}
 	_, forbidden := p.table().Find(t)
-	if t.From == t.To && (forbidden == "" || !p.table().HasState(t.From)) {
+	stays := t.From == t.To && forbidden == ""
+	if !p.table().HasState(t.From) { // a model may have several states for one of the specification
+		stays = t.From == t.To || !p.table().Moves(t.Action)
+	}
+	if stays {
 		return false
 	}
 	violates := in.trail != nil && len(in.trail.violations) > 0

@@ -28,7 +28,10 @@ func (t *Table) Idles(step model.Transition) bool {
 }
 
 // OnlyStays reports whether an action is that of a stay, and never changes a state.
-func (t *Table) OnlyStays(action string) bool { return t.staying[action] && !t.whole.moves[action] }
+func (t *Table) OnlyStays(action string) bool { return t.staying[action] && !t.Moves(action) }
+
+// Moves reports whether an action ever changes a state.
+func (t *Table) Moves(action string) bool { return t.whole.moves[action] }
 
 // Staying returns the actions that stays allow in a state, sorted.
 func (t *Table) Staying(state string) []string {
