@@ -34,8 +34,8 @@ type RestoreOptions struct {
 	// a time in the future counts as stored now. It needs feature level 10.
 	ResetTime bool
 	// NothingLost says that the old cluster has stored no step since the backup. Otherwise the instances that were under way are
-	// marked as lacking a step.
-	NothingLost bool
+	// marked as lacking a step. A whole backup from below feature level 11 gets these marks only with StepsLost.
+	NothingLost, StepsLost bool
 	// MissingFrom has older backups of the same cluster, or is the folder of one. Each shard that a partial backup lacks comes from
 	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
 	MissingFrom  Store
@@ -58,6 +58,26 @@ func (o RestoreOptions) warn(text string) {
 	if o.Warn != nil {
 		o.Warn(text)
 	}
+}
+
+// marksInstances reports whether the instances under way count as lacking a step, in a cluster of a feature level. The backups of
+// earlier releases keep the verdicts that those releases gave after a restore.
+func (o RestoreOptions) marksInstances(m *Manifest, level uint32, partial bool) (bool, error) {
+	switch {
+	case o.NothingLost && o.StepsLost:
+		return false, errors.New("--nothing-lost and --steps-lost contradict each other: leave out one of them")
+	case o.NothingLost && partial:
+		return false, errors.New("it is a partial backup, so steps are lost: leave out --nothing-lost")
+	case o.StepsLost && level < feature.MissingSteps:
+		return false, feature.Refusal("--steps-lost needs", feature.MissingSteps, level, feature.UpgradeAll)
+	case o.NothingLost, level < feature.MissingSteps:
+		return false, nil
+	case o.StepsLost, partial, m.FeatureLevel >= feature.MissingSteps:
+		return true, nil
+	}
+	o.warn("the backup is of an earlier release, so instances that took a step after it can seem to deviate. " +
+		"A restore with --steps-lost leaves such findings unchecked")
+	return false, nil
 }
 
 // Restore puts a backup into a fresh cluster, with any number of nodes and shards, and lets the cluster serve when all of it
@@ -88,8 +108,9 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if err != nil {
 		return nil, fmt.Errorf("%s is a partial backup, and nothing was restored: %w", s.String(name), err)
 	}
-	if opts.NothingLost && len(standIns) > 0 {
-		return nil, fmt.Errorf("%s is a partial backup, so steps are lost, and nothing was restored: leave out --nothing-lost", s.String(name))
+	marks, err := opts.marksInstances(m, target.GetFeatureLevel(), len(standIns) > 0)
+	if err != nil {
+		return nil, fmt.Errorf("nothing of %s was restored: %w", s.String(name), err)
 	}
 	opts.stage("checking the backup", m.Bytes())
 	found, err := readContent(ctx, s, name, m, standIns, reset, opts.Progress)
@@ -97,7 +118,7 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	found.restore.Backup = append(sum[:], hashOf(standIns)...)
-	found.restore.StepsLost = !opts.NothingLost && target.GetFeatureLevel() >= feature.MissingSteps
+	found.restore.StepsLost = marks
 	if reset == nil {
 		warnIfAhead(found.restore, status, opts)
 	} else if err := reset.restore(found.restore, opts); err != nil {

@@ -201,7 +201,7 @@ func restore(t *testing.T, s *server.Server, dir string) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := backup.Restore(t.Context(), c, backup.Dir(dir), names[0], backup.RestoreOptions{NothingLost: true, Progress: silent}); err != nil {
+	if _, err := backup.Restore(t.Context(), c, backup.Dir(dir), names[0], backup.RestoreOptions{Progress: silent}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -45,7 +45,8 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.
 
 The steps since the backup are lost. So the instances that were under way are
 marked, and what a lost step could explain is unchecked. For a planned move, stop
-the reporters before the backup, and restore with --nothing-lost.
+the reporters before the backup, and restore with --nothing-lost. A backup from
+below feature level 11 gets the marks only with --steps-lost.
 
 A partial backup needs --missing-from or --missing-empty for the shards that it
 lacks. 'spex deviations' then lists the loss as not checked.
@@ -88,6 +89,7 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room, or --reset-time could let a retry count twice")
 	f.BoolVar(&opts.ResetTime, "reset-time", false, "set times that lie in the future back to now, after the clocks were ahead")
 	f.BoolVar(&opts.NothingLost, "nothing-lost", false, "mark no instance as lacking a step, since all reporters had stopped before the backup")
+	f.BoolVar(&opts.StepsLost, "steps-lost", false, "mark the instances under way also in a backup from below feature level 11")
 	f.StringVar(&older, "missing-from", "", "take the shards that a partial backup lacks from the newest older backup at this `place` that has them")
 	f.BoolVar(&opts.MissingEmpty, "missing-empty", false, "let the shards that a partial backup lacks begin empty, unless --missing-from has them")
 	f.StringVar(&outdated, "outdated", "", "write the instances that come from an older backup to this `file`, as JSON Lines")
