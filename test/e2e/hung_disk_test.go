@@ -77,6 +77,9 @@ func hungDisk(t *testing.T) {
 		}
 	}
 	t.Logf("other leaders after %s", time.Since(hung).Round(time.Millisecond))
+	// Seal early, because on a fast machine the model would soon know every transition.
+	load.await(t, 200, 30*time.Second)
+	others.spex(sealWalk...)
 	select {
 	case <-v.Done():
 		if code := v.State().ExitCode(); code != 3 {
@@ -91,7 +94,6 @@ func hungDisk(t *testing.T) {
 	s.start(v.node)
 	s.awaitReady(v.node, 60*time.Second)
 	probe.recordFault(t, fault{name: "hung-disk", what: "a write of the node that leads does not come back; its process ends after 10 s, and is started again"}, hung)
-	s.spex(sealWalk...)
 	load.await(t, 3000, 60*time.Second)
 	load.end(t)
 	load.check(t)
