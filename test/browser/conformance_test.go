@@ -26,6 +26,7 @@ func TestConformance(t *testing.T) {
 	n.begin(t, "order", "o-1")
 	n.begin(t, "order", "o-2")
 	const steps = "namespaces/default/instances/o-1/transitions"
+	shows("#/instances/o-1", "Timed out") // a step that is lost before then would explain the timeout
 	n.send(t, steps, map[string]any{"action": "pay", "after": []string{"never"}})
 	shows("#/instances/o-1", "Lost step", "Timed out")
 	n.send(t, steps, map[string]any{"action": "pay", "to_state": "payd", "event_time": "2021-06-15T12:00:00Z"})

@@ -235,6 +235,9 @@ func (s *clientScene) full() {
 	dir := s.t.TempDir()
 	tooMuch := map[string]any{"note": strings.Repeat("x", 900)}
 	d := s.start(dir, "MAX_BYTES=1000")
+	d.do("begin", "whole", "sale") // a gate fails if no transition at all was checked
+	d.do("step", "whole", "pay")
+	d.flush()
 	d.do("begin", "a", "sale")
 	d.send(clientCall{Call: "step", ID: "a", Name: "pay", Data: tooMuch})
 	d.do("step", "a", "ship")

@@ -263,7 +263,10 @@ func TestDisasterRecoveryPage(t *testing.T) {
 	b.run(b.step(3))
 	shop.flush()
 	shop.has("saved", "checkout", "pay")
-	shop.has("gap", "pay!")
+	shop.has("gap", "pay") // the lost checkout explains it
+	if marked := b.run("spex instance list --namespace shop --where lacks_step"); strings.Count(marked, "gap") != ordersOfAKind {
+		t.Errorf("not every order that lost its checkout lacks a step:\n%s", marked)
+	}
 	if refused, err := client.ReadRefused(b.root + "/var/lib/shop/spex"); err != nil || len(refused.Steps) != 2*ordersOfAKind {
 		t.Errorf("%d steps are refused, want %d: %v", len(refused.Steps), 2*ordersOfAKind, err)
 	}

@@ -148,7 +148,7 @@ func TestRulesAreExactAcrossKillsAndARestore(t *testing.T) {
 	s.awaitAgreement(time.Minute)
 
 	restored := startServers(t, 1, "--shards", "3")
-	restored.spex("restore", backups)
+	restored.spex("restore", backups, "--nothing-lost")
 	w.check(restored.dial())
 	t.Logf("%d wallets", w.begun.Load())
 }
