@@ -62,7 +62,7 @@ func TestRestoreSaysFirstWhatDoesNotFit(t *testing.T) {
 					t.Errorf("the restore has begun before %q", text)
 				}
 			}
-			opts := RestoreOptions{Progress: silent, Force: c.force, Warn: func(text string) { first(&warned, text) }}
+			opts := RestoreOptions{NothingLost: true, Progress: silent, Force: c.force, Warn: func(text string) { first(&warned, text) }}
 			if _, err := Restore(t.Context(), sized{next, c.node}, dir, m.Name, opts); err != nil {
 				first(&refused, err.Error())
 			}
