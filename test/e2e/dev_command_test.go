@@ -24,7 +24,7 @@ func TestDevChecksACommand(t *testing.T) {
 		}
 	}
 	const (
-		functions = `step() { "$0" instance transition "$@" >/dev/null 2>&1 || true; }; leave() { mkdir "$SPEX_QUEUE_DIR"; echo "$1" >"$SPEX_QUEUE_DIR/1.steps"; }; `
+		functions = `step() { "$0" instance transition "$@" >/dev/null 2>&1 || true; }; leave() { mkdir -p "$SPEX_QUEUE_DIR"; echo "$1" >"$SPEX_QUEUE_DIR/${2:-1.steps}"; }; `
 		paid      = `"$0" instance init sale a; step a pay; `
 	)
 	for _, c := range []struct {
@@ -49,6 +49,11 @@ func TestDevChecksACommand(t *testing.T) {
 		{"a namespace without the specification", "--fail-on-unchecked", paid + `export SPEX_NAMESPACE=typo; step a ship; "$0" namespaces`, 1, "namespace typo\n"},
 		{"a step in the queue", "--tls", paid + `leave '{"id":"a","action":"pay"}'`, 1, `Action "pay"`},
 		{"a held step", "", paid + `leave '{"id":"b","action":"pay","after":["x"]}'`, 1, "held"},
+		{"the name of a dropped step", "", paid + `leave '{"id":"a","action":"refund"}' 1.missing;
+			leave '{"id":"a","action":"pay"}' 2.steps`, 0, "with a missing step"},
+		{"a handover between two files", "", `"$0" instance init sale a; now=$(date -u +%FT%TZ);
+			leave '{"id":"a","action":"ship","event_time":"'$now'"}' 1.steps;
+			leave '{"id":"a","action":"pay","event_time":"'$now'"}' 2.steps`, 0, "unknown order"},
 		{"dropped steps", "--fail-on-unchecked -o json", paid + `leave '{"run":1,"count":3}'`, 1, "dropped 3 steps"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

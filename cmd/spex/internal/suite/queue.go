@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,14 +13,17 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // sendQueued sends the files that clients have left in QueueDir. Many test runners end their workers without the handlers for exit,
 // and the last steps would be missing without a trace. sdk/README.md describes the files.
 func (n Node) sendQueued(ctx context.Context) error {
-	files, err := fs.Glob(os.DirFS(n.QueueDir), "*.steps")
+	files, err := fs.Glob(os.DirFS(n.QueueDir), "*")
 	if err != nil {
 		return err
 	}
@@ -35,6 +39,10 @@ func (n Node) sendQueued(ctx context.Context) error {
 	}
 	web := &http.Client{Transport: transport, Timeout: patience}
 	for _, file := range files {
+		requestOf := requestsByExtension[filepath.Ext(file)]
+		if requestOf == nil {
+			continue
+		}
 		lines, err := os.ReadFile(filepath.Join(n.QueueDir, file))
 		if errors.Is(err, fs.ErrNotExist) { // a client that still runs has sent it
 			continue
@@ -42,14 +50,43 @@ func (n Node) sendQueued(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := n.post(ctx, web, batchOf(lines)); err != nil {
+		if err := n.post(ctx, web, processOf(file), requestOf(lines)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// batchOf returns the request for the lines of a file.
+var requestsByExtension = map[string]func(lines []byte) []byte{".steps": batchOf, ".missing": missingOf}
+
+// processOf returns the process that has written a file.
+func processOf(file string) string {
+	const digits = 8
+	stem := strings.TrimSuffix(file, filepath.Ext(file))
+	return stem[max(0, len(stem)-digits):]
+}
+
+// missingOf returns the request for the names of dropped steps.
+func missingOf(lines []byte) []byte {
+	steps := map[string][]map[string]string{}
+	for line := range bytes.Lines(lines) {
+		var name map[string]string
+		if json.Unmarshal(line, &name) != nil { // its call has not returned
+			continue
+		}
+		namespace := name["namespace"]
+		delete(name, "namespace")
+		steps[namespace] = append(steps[namespace], name)
+	}
+	var dropped []any
+	for namespace, names := range steps {
+		dropped = append(dropped, map[string]any{"namespace": namespace, "steps": names})
+	}
+	request, _ := json.Marshal(map[string]any{"dropped": dropped}) // it has only texts
+	return request
+}
+
+// batchOf returns the request for the lines of a file with steps.
 func batchOf(lines []byte) []byte {
 	var steps [][]byte
 	var dropped []byte
@@ -66,11 +103,12 @@ func batchOf(lines []byte) []byte {
 }
 
 // post sends a batch. The list of deviations shows the steps that are refused.
-func (n Node) post(ctx context.Context, web *http.Client, batch []byte) error {
+func (n Node) post(ctx context.Context, web *http.Client, process string, batch []byte) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL+"/v1/transitions:batch", bytes.NewReader(batch))
 	if err != nil {
 		return err
 	}
+	req.Header.Set(protocol.ProcessHeader, process)
 	resp, err := web.Do(req)
 	if err != nil {
 		return err
