@@ -280,8 +280,13 @@ func (p *specState) actionsInto(state string) (actions []string) {
 // cannot be judged again.
 func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
 	in := rec.live
-	i := in.missing.Find(newMissingStep(c, "", req.arrived))
+	like := newMissingStep(c, "", req.arrived)
+	i := in.missing.Find(like)
 	if i < 0 {
+		return res, false
+	}
+	late := in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
+	if !late && lack.OnlySameTime(in.missing[i], like) && p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return res, false
 	}
 	first := excuser{&m.judge, p, rec.key, in}.firstAfter(in.missing[i])
@@ -289,7 +294,7 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 	if (followed || excused) && req.is(movable) && m.moves(p, in) {
 		draft, placed := *in, *req
 		draft.missing = in.missing.Without(i)
-		placed.mark(arrivedLate, req.precedes(in.history.at(in.latest())))
+		placed.mark(arrivedLate, late)
 		if bases := in.bases(first); len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
 			first = bases[0].Seq + 1
 		}

@@ -54,6 +54,8 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"it comes without a place", "rental", "begin; pay missing=refused; close; pay", excused, ""},
 		{"another process has the same time", "rental", "begin; pay t=10s by=a missing=refused; pay t=10s by=b", marked, ""},
 		{"another version has the same time", "rental", "begin; charge t=10s v=1 missing=refused; charge n=1 t=10s v=2", marked, ""},
+		{"the next step has the same time", "rental", "begin; charge id=1 t=9s missing=refused; charge id=2 n=1 t=9s; credit n=2 t=20s", marked, "covered"},
+		{"and the same request id", "rental", "begin; charge id=1 t=9s missing=refused; charge id=1 n=1 t=9s; credit n=2 t=20s", "covered", ""},
 		{"one of two comes", "rental", "begin; charge id=1 t=9s missing=dropped; charge id=2 t=9s missing=dropped; charge id=1 t=9s", marked, ""},
 		{"it comes twice", "rental", "begin; pay missing=refused; close; pay; pay", "pay " + excused, ""},
 		{"it overtakes the news", "rental", "begin; pay id=1 t=10s; pay id=1 t=10s missing=dropped", "", ""},

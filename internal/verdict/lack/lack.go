@@ -95,6 +95,12 @@ func (all Steps) Find(like *statev1.MissingStep) int {
 	})
 }
 
+// OnlySameTime reports whether Find has matched two marks by no request id and no version.
+func OnlySameTime(a, b *statev1.MissingStep) bool {
+	sameRequest := a.Request != 0 && a.Request == b.Request
+	return !sameRequest && (a.Version == nil || b.Version == nil)
+}
+
 // Has reports whether a step is missing for a reason.
 func (all Steps) Has(reason string) bool {
 	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return m.Reason == reason })
