@@ -32,10 +32,11 @@ func (s naiveSpec) openAfter(d naiveDeadline, from, to string, wasOpen bool) (so
 	return open[to], !closed[to]
 }
 
-// awaits reports whether an expected action can still come in a state.
+// awaits reports whether a deadline matters in a state: an expected action can still come, or the rule is about remarks. Like the
+// payments of an order, those are not settled by its state.
 func (s naiveSpec) awaits(d naiveDeadline, state string) bool {
 	_, ahead := s.actionsAround(state)
-	return overlap(ahead, d.expect)
+	return overlap(ahead, d.expect) || slices.Contains(slices.Concat(d.actions, d.expect), remark)
 }
 
 // runsFromAdoption reports whether an instance that is adopted in a state has a deadline.

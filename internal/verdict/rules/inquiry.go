@@ -118,7 +118,7 @@ func (q *inquiry) decide() *cause {
 // can then have finished while the deadline is open.
 func (q *inquiry) beyondState() bool {
 	return slices.ContainsFunc(slices.Concat(q.rule.Actions, q.rule.Expect), func(action string) bool {
-		return Tells(q.Unseen.Past, action) || q.Unseen.Graph.mayStay(action)
+		return Tells(q.Unseen.Past, action) || q.Unseen.Graph.onlyStays(action)
 	})
 }
 

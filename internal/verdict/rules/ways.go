@@ -51,9 +51,10 @@ func (g *Graph) MayReturn(state string) bool {
 	return len(ways) == 0 || someWay(ways, wayMoved)
 }
 
-// mayStay reports whether an action keeps some state.
-func (g *Graph) mayStay(action string) bool {
-	return slices.ContainsFunc(g.byAction[action], func(i int) bool { return g.edges[i].From == g.edges[i].To })
+// onlyStays reports whether an action has transitions, and none of them changes the state.
+func (g *Graph) onlyStays(action string) bool {
+	moves := func(i int) bool { return g.edges[i].From != g.edges[i].To }
+	return len(g.byAction[action]) > 0 && !slices.ContainsFunc(g.byAction[action], moves)
 }
 
 // way is what a run of steps has done to the deadline of one rule and key.
