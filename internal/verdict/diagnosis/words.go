@@ -47,7 +47,7 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 		say("First seen in release %s.", shown(first.Release))
 	}
 	if o := s.onsetBy(kindRelease); o.ranWell >= time.Second {
-		say("Release %s had run for at least %s before its first finding, so releases and replicas are compared only since then.", shown(o.release), roughly(o.ranWell))
+		say("Release %s had run for at least %s before this began, so releases and replicas are compared only since then.", shown(o.release), roughly(o.ranWell))
 	}
 	if len(resp.Failures) > 0 {
 		say("This leaves out %s that did not respond.", wording.Count(len(resp.Failures), "shard"))

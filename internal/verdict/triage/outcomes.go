@@ -199,7 +199,7 @@ func describeOutcome(b *spexv1.BlindSpot) {
 			"Also check your clocks, and lower clock_tolerance if they agree.", wording.Count(b.Count, "instance"))
 	case LacksStep:
 		b.Where = "lacks_step"
-		b.Text = fmt.Sprintf("A missing step could explain a finding of %s, so that finding is unchecked.", wording.Count(b.Count, "instance"))
+		b.Text = fmt.Sprintf("A missing step could explain a deviation of %s, so that deviation is unchecked.", wording.Count(b.Count, "instance"))
 	case ShardLost:
 		b.Text = "Steps and their findings were lost with a shard. " + b.Text
 	case Refused:
