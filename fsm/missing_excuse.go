@@ -253,6 +253,21 @@ func (x excuser) excusesDeadline(f *typesv1.Finding) bool {
 	return true
 }
 
+// makeRoomForDeadlines excuses the deadlines that a step would open again, if a missing step before it may have met them. The step
+// then gets its own deadline, whether or not the timers have ended the old one, and a replay comes to the same result.
+func (x excuser) makeRoomForDeadlines(seq uint64) {
+	if len(x.in.rules.GetDeadlines()) == 0 {
+		return
+	}
+	st, earlier := x.in.history.at(seq), x
+	earlier.in = new(*x.in)
+	earlier.in.missing = x.before(seq, st)
+	inTheWay := func(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		return x.p.ruleSet.OnlyOpens(f.Rule, st.t.Action) && earlier.mayHaveMet(f)
+	}
+	x.takeResult(x.p, x.key, x.in, x.p.ruleSet.ExpireIf(x.in.rules, inTheWay))
+}
+
 // excusesIdling is excusesDeadline for the transition timeout after a step.
 func (x excuser) excusesIdling(seq uint64, due int64) bool {
 	if len(x.in.missing) == 0 {

@@ -312,7 +312,7 @@ var events = map[string]func(d *depot){
 		d.spex("backup", "create", filepath.Join(d.dir, "backups"))
 		d.MustStop(0)
 		d.found(1, 3)
-		d.spex("restore", filepath.Join(d.dir, "backups"))
+		d.spex("restore", filepath.Join(d.dir, "backups"), "--nothing-lost")
 	},
 	"migration": func(d *depot) {
 		d.apply(parcelSpec + "description: the second version\n")

@@ -153,6 +153,11 @@ func (s *Set) OpensFor(opening, meeting string) bool {
 	return slices.ContainsFunc(s.byAction[opening], func(u use) bool { return u.triggers && slices.Contains(u.Expect, meeting) })
 }
 
+// OnlyOpens reports whether a step with an action may open the deadline of a rule, and does not meet it.
+func (s *Set) OnlyOpens(rule, action string) bool {
+	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.Name == rule && u.triggers && !u.closes })
+}
+
 // Drop removes the deadline of a finding from a state, which may be nil.
 func (s *Set) Drop(state *statev1.RuleState, f *typesv1.Finding) {
 	if state == nil {
