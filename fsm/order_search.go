@@ -74,6 +74,8 @@ type orderSearch struct {
 	replays int
 	// byTime is the arrangement of steps in which none keeps the order of arrival.
 	byTime []int
+	// gaveUp is set if trySwaps has reached its limit.
+	gaveUp bool
 }
 
 // newSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
@@ -100,6 +101,35 @@ func (o *orderSearch) trySwaps() {
 			best, place = cured, -1
 		}
 	}
+	if !o.gaveUp {
+		return
+	}
+	for _, f := range o.best.findings {
+		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.fault) {
+			best = w.meetDeadline(best, f)
+		}
+	}
+}
+
+// meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
+// takes one replay, for which there is room even after the search has given up.
+func (w *swapSearch) meetDeadline(list []int, f noted) []int {
+	place := w.firstFault(list, []fault{f.fault}, 0)
+	for to, i := range slices.Backward(list[:place]) {
+		st := w.draft.history.at(w.steps[i].Seq)
+		if !w.p.ruleSet.Meets(&rules.Step{Action: st.t.Action, Data: st.data, Meta: w.draft.meta}, f.Finding) {
+			continue
+		}
+		moved := timeline.Swappable(w.maySwap).Pull(list, place, to)
+		if moved == nil {
+			return list
+		}
+		if _, better := w.weigh(moved); better {
+			return moved
+		}
+		break
+	}
+	return list
 }
 
 // maySwap is timeline.Swappable.
@@ -127,19 +157,13 @@ func (w *swapSearch) fit() []int {
 	if len(w.begins) > 0 {
 		start = h.at(w.begins[0].seq).t.To
 	}
-	list := timeline.Swappable(w.maySwap).Fitting(w.original, start, func(state string, i int) string {
-		steps, err := w.judge.planAgain(nil, w.rec.key, w.p, state, h.at(w.steps[i].Seq))
-		if err != nil {
-			return ""
-		}
-		for _, st := range steps {
-			if !w.p.allowsByName(st.t) {
-				return ""
-			}
-			state = st.t.To
-		}
-		return state
-	})
+	at := func(i int) *step { return h.at(w.steps[i].Seq) }
+	moves := timeline.Moves{
+		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
+		Stays: func(i int) bool { return w.p.keepsState(at(i).asked()) },
+		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
+	}
+	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
 	if list == nil {
 		return nil
 	}
@@ -151,6 +175,21 @@ func (w *swapSearch) fit() []int {
 		return w.cure(list, place)
 	}
 	return nil
+}
+
+// leads returns the state after a step, or "" if the step is forbidden.
+func (o *orderSearch) leads(state string, next *step) string {
+	steps, err := o.judge.planAgain(nil, o.rec.key, o.p, state, next)
+	if err != nil {
+		return ""
+	}
+	for _, st := range steps {
+		if !o.p.allowsByName(st.t) {
+			return ""
+		}
+		state = st.t.To
+	}
+	return state
 }
 
 // asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
@@ -178,6 +217,7 @@ func (w *swapSearch) cure(list []int, place int) []int {
 	for queue := []attempt{{list, place}}; len(queue) > 0; queue = queue[1:] {
 		for next := range timeline.Swappable(w.maySwap).Around(queue[0].list, queue[0].place) {
 			if len(w.tried) > maxSwaps {
+				w.gaveUp = true
 				return nil
 			}
 			faults, better := w.weigh(next)

@@ -107,3 +107,29 @@ func TestNoHandoverIsAccused(t *testing.T) {
 		}
 	}
 }
+
+// numberedSteps fills a format with the numbers from 1 to n.
+func numberedSteps(format string, n int) (steps []string) {
+	for i := range n {
+		steps = append(steps, fmt.Sprintf(format, i+1))
+	}
+	return steps
+}
+
+func TestBurstsOfTransitionsAndDeadlines(t *testing.T) {
+	// The times put all steps the wrong way round.
+	backwards := func(steps ...[]string) string {
+		script := "begin"
+		for i, line := range slices.Backward(slices.Concat(steps...)) {
+			script += fmt.Sprintf("; %s t=%dms by=%d", line, 10_099-i, i)
+		}
+		return script + "; wait"
+	}
+	loans := slices.Repeat([]string{"lend", "charge n=1", "return"}, 6)
+	playRentals(t, FeatureLevel, []rentalCase{
+		{"transitions", "rental", backwards([]string{"pay"}, loans, []string{"close"}), "(order)", ""},
+		{"a sum that no order covers", "rental", "begin; credit n=1 t=10s by=0; pay t=10s by=1; charge n=1 t=10s by=0; credit n=1 t=10s by=2; charge n=1 t=10s by=2", "covered covered", ""},
+		{"deadlines", "questions", backwards(numberedSteps("ask n=%d", 8), numberedSteps("set n=%d", 8)), "(order)", ""},
+		{"one is missed", "questions", backwards(numberedSteps("ask n=%d", 8), numberedSteps("set n=%d", 7)), "soon (order)", ""},
+	})
+}

@@ -70,6 +70,15 @@ func (c *check) meetAlongside() {
 	}
 }
 
+// Meets reports whether a step has an action and the key that the deadline of a finding waits for.
+func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
+	if !slices.Contains(s.Expects(f.Rule), st.Action) {
+		return false
+	}
+	key, why := (&check{Step: st, set: s}).key(s.rules[s.Index(f.Rule)])
+	return why == nil && slices.Equal(shortKey(key), f.Key)
+}
+
 // Differ reports whether two accounts of a step give a declared field different values, and a rule concerns its action. Times do not
 // count, since clocks differ.
 func (s *Set) Differ(action string, a, b Data) bool {

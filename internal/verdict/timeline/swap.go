@@ -1,7 +1,7 @@
 package timeline
 
 import (
-	"fmt"
+	"encoding/binary"
 	"iter"
 	"slices"
 	"time"
@@ -48,7 +48,7 @@ func (may Swappable) Overtaken(list, original []int) (overtaken []int, ok bool) 
 func (may Swappable) Around(list []int, place int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		offer := func(from, to int) bool {
-			moved := may.pull(list, from, to)
+			moved := may.Pull(list, from, to)
 			return moved == nil || yield(moved)
 		}
 		for d := 1; d < len(list); d++ {
@@ -64,9 +64,9 @@ func (may Swappable) Around(list []int, place int) iter.Seq[[]int] {
 	}
 }
 
-// pull moves the step at the place from before the one at the place to, together with the steps between them that must precede
+// Pull moves the step at the place from before the one at the place to, together with the steps between them that must precede
 // it. It returns nil if that is impossible.
-func (may Swappable) pull(list []int, from, to int) []int {
+func (may Swappable) Pull(list []int, from, to int) []int {
 	if to < 0 || from >= len(list) || !may(list[from], list[to]) {
 		return nil
 	}
@@ -84,39 +84,62 @@ func (may Swappable) pull(list []int, from, to int) []int {
 	return slices.Concat(list[:to], pulled, passed, list[from+1:])
 }
 
-const (
-	// maxAhead bounds how many steps one step overtakes in Fitting, and maxDeadEnds how often that search turns back.
-	maxAhead    = 8
-	maxDeadEnds = 256
-)
+// maxDeadEnds bounds how often Fitting turns back.
+const maxDeadEnds = 256
+
+// Moves says what the steps of an arrangement do to the state.
+type Moves struct {
+	// Leads returns the state after a step, or "" if the step is forbidden.
+	Leads func(state string, step int) string
+	// Stays reports whether a step never changes the state, and Alike whether two steps always do the same.
+	Stays func(step int) bool
+	Alike func(a, b int) bool
+}
 
 // Fitting returns an arrangement in which each step is allowed in the state before it, or nil if it finds none. It swaps as late as
-// it can. leads returns the state after a step, or "" if the step is forbidden.
-func (may Swappable) Fitting(list []int, start string, leads func(state string, step int) string) []int {
+// it can. Unless it has given up, nil means that there is none.
+func (may Swappable) Fitting(list []int, start string, m Moves) (fitting []int, gaveUp bool) {
 	deadEnds := map[string]bool{}
 	var search func(state string, rest []int) ([]int, bool)
 	search = func(state string, rest []int) ([]int, bool) {
-		next := rest[:min(len(rest), maxAhead)]
-		place := fmt.Sprint(len(rest), next, state)
-		for n, i := range next {
+		place := placeOf(state, rest)
+		var failed []int
+		for n, i := range rest {
 			if deadEnds[place] || len(deadEnds) >= maxDeadEnds {
 				return nil, false
 			}
-			if slices.ContainsFunc(next[:n], func(k int) bool { return !may(i, k) }) {
+			waits := slices.ContainsFunc(rest[:n], func(k int) bool { return !may(i, k) })
+			noBetterThan := func(k int) bool { // it would let no step come that the failed one would not
+				return m.Alike(i, k) && !slices.ContainsFunc(rest[n+1:], func(later int) bool { return may(k, later) && !may(i, later) })
+			}
+			if waits || slices.ContainsFunc(failed, noBetterThan) {
 				continue
 			}
-			after := leads(state, i)
+			after := m.Leads(state, i)
 			if after == "" {
 				continue
 			}
 			if backwards, found := search(after, slices.Concat(rest[:n], rest[n+1:])); found {
 				return append(backwards, i), true
 			}
+			if m.Stays(i) { // taking it cannot have been the mistake
+				break
+			}
+			failed = append(failed, i)
 		}
 		deadEnds[place] = true
 		return nil, len(rest) == 0
 	}
-	fitting, _ := search(start, list)
+	fitting, found := search(start, list)
 	slices.Reverse(fitting)
-	return fitting
+	return fitting, !found && len(deadEnds) >= maxDeadEnds
+}
+
+// placeOf tells the places of the search of Fitting apart.
+func placeOf(state string, rest []int) string {
+	b := binary.AppendUvarint(nil, uint64(len(rest)))
+	for _, i := range rest {
+		b = binary.AppendUvarint(b, uint64(i))
+	}
+	return string(b) + state
 }
