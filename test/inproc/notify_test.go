@@ -262,6 +262,7 @@ func testNodesCountEachStepOnce(t *testing.T) {
 	apply(t, cl, s)
 	check("before any step", fsm.Activity{}, 0)
 	mustInit(t, cl, "walk", "a")
+	time.Sleep(6 * time.Second) // a step that is lost before the timeout would explain it
 	step(t, cl, "a", "toss", "", client.WithAfter("never"))
 	check("a lost step", fsm.Activity{OK: 1, Timeouts: 1, Held: 1, Lost: 1}, history(t, cl, "a")[0].GetTime().AsTime().UnixNano())
 	for range 2 {
