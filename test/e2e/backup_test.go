@@ -125,12 +125,12 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 
 	next := startServers(t, 5, "--shards", "8")
 	restoring := time.Now()
-	// The first attempt is killed, and the second one completes it.
-	first := next.startSpex("restore", taken.Path)
+	// The first attempt is killed, and the second one completes it. Marks would change the digest, and excuse the timeouts.
+	first := next.startSpex("restore", taken.Path, "--nothing-lost")
 	time.Sleep(200 * time.Millisecond)
 	_ = first.cmd.Process.Kill()
 	first.wait()
-	if r := next.startSpex("restore", taken.Path).wait(); r.code != 0 && !strings.Contains(r.stderr, "not fresh") { // the first one was faster
+	if r := next.startSpex("restore", taken.Path, "--nothing-lost").wait(); r.code != 0 && !strings.Contains(r.stderr, "not fresh") { // the first one was faster
 		t.Fatalf("restore: %s", r.stderr)
 	}
 	cl = next.dial()
@@ -159,6 +159,9 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 	} else if again := decode[backupDocument](t, r.stdout); again.Digest != taken.Digest || again.Instances != taken.Instances {
 		t.Errorf("the restored cluster has %+v, the backup %+v", again, taken)
 	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	timedOut := false
 	for report, err := range cl.Watch(ctx, client.WatchOptions{Oldest: true, Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT}}) {
 		if err != nil {
 			t.Fatal(err)
@@ -166,6 +169,10 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 		if at := report.GetTime().AsTime(); at.Before(restoring.Add(timeout)) {
 			t.Errorf("%s timed out %s after the restore began", report.GetInstance(), at.Sub(restoring))
 		}
+		timedOut = true
 		break
+	}
+	if !timedOut {
+		t.Error("no instance has timed out")
 	}
 }
