@@ -1,0 +1,50 @@
+// Package leftout has the note in which a sender names the fields that it had to leave out of data or metadata.
+package leftout
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+// Key is the field that has the note. Its value is a List.
+const Key = "__dropped__"
+
+const (
+	// anyField stands for every field that is absent.
+	anyField     = "*"
+	maxListBytes = 128
+)
+
+// List returns the value of Key: the sorted names with commas between them, or "*" if they cannot be written so in 128 bytes.
+func List(names []string) string {
+	for _, name := range names {
+		if name == anyField || strings.Contains(name, ",") || spec.CheckIdentifier("field", name) != nil {
+			return anyField
+		}
+	}
+	list := strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ",")
+	if len(list) > maxListBytes {
+		return anyField
+	}
+	return list
+}
+
+// Names is the inverse of List.
+func Names(list string) []string {
+	if list == "" {
+		return nil
+	}
+	return strings.Split(list, ",")
+}
+
+// Covers reports whether a list says that an absent field may have been left out.
+func Covers(list, field string) bool {
+	for name := range strings.SplitSeq(list, ",") {
+		if name == field || name == anyField {
+			return true
+		}
+	}
+	return false
+}
