@@ -18,6 +18,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/node/batch"
+	"github.com/spexio/spex/internal/wire/requestjson"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -103,7 +104,7 @@ func decodeBatch(body []byte) (*spexv1.TransitionBatchRequest, []*batch.Step, er
 func decodeStep(text gjson.Result) *batch.Step {
 	step := &batch.Step{Request: &spexv1.TransitionRequest{}}
 	if err := (oneDocument{}).decode([]byte(text.Raw), step.Request); err != nil {
-		step.Request = salvage(text)
+		step.Request = requestjson.Salvage(text)
 		step.Err = &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Message: string([]rune(err.Error())), NotApplied: true}
 	}
 	step.Request.Namespace = cmp.Or(step.Request.Namespace, api.DefaultNamespace)

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/grpc-ecosystem/grpc-gateway/v2/utilities"
@@ -25,6 +24,7 @@ import (
 	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/requestjson"
 )
 
 var (
@@ -103,8 +103,8 @@ func (d oneDocument) decode(data []byte, v any) error {
 		return fmt.Errorf("cannot read JSON into a %T", v)
 	}
 	// Unlike the decoder of a stream, this refuses anything after the document.
-	if err := unmarshal(data, m); err != nil {
-		return fmt.Errorf("the body is not a valid %s in JSON: %s", m.ProtoReflect().Descriptor().FullName(), withHint(schemaName(err.Error()), m.ProtoReflect().Descriptor()))
+	if err := requestjson.Unmarshal(data, m); err != nil {
+		return fmt.Errorf("the body is not a valid %s in JSON: %s", m.ProtoReflect().Descriptor().FullName(), requestjson.Explain(err, m))
 	}
 	fields := m.ProtoReflect().Descriptor().Fields()
 	for name, inPath := range d.path {
@@ -117,25 +117,6 @@ func (d oneDocument) decode(data []byte, v any) error {
 		}
 	}
 	return nil
-}
-
-// badField finds the field in an error of protojson, which uses the camel-case name of the field.
-var badField = regexp.MustCompile(`^(.*?invalid value for \w+ field )(\w+)`)
-
-// schemaName replaces the name of a field in an error by its name in the schema.
-func schemaName(text string) string {
-	m := badField.FindStringSubmatch(text)
-	if m == nil {
-		return text
-	}
-	var name strings.Builder
-	for _, r := range m[2] {
-		if unicode.IsUpper(r) {
-			name.WriteByte('_')
-		}
-		name.WriteRune(unicode.ToLower(r))
-	}
-	return m[1] + name.String() + text[len(m[0]):]
 }
 
 // strictQuery is the gateway's parser of queries, but refuses unknown parameters, which the gateway
@@ -164,7 +145,7 @@ func (q strictQuery) Parse(msg proto.Message, values url.Values, filter *utiliti
 	}
 	err := q.DefaultQueryParser.Parse(msg, values, filter)
 	if _, is := errors.AsType[*time.ParseError](err); is {
-		return fmt.Errorf("%w: %s; in a query, + is %%2B", err, examples["Timestamp"])
+		return fmt.Errorf("%w: %s; in a query, + is %%2B", err, requestjson.TimeHint)
 	}
 	return err
 }

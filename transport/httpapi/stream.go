@@ -17,6 +17,7 @@ import (
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/internal/wire/requestjson"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -126,9 +127,9 @@ func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.
 			}
 		}
 		step := new(spexv1.TransitionRequest)
-		if err := unmarshal(line, step); err != nil {
+		if err := requestjson.Unmarshal(line, step); err != nil {
 			unreadable(line)
-			return invalid("line %d is not a valid spex.v1.TransitionRequest in JSON: %s; this line and all after it were not applied", n, withHint(err.Error(), step.ProtoReflect().Descriptor()))
+			return invalid("line %d is not a valid spex.v1.TransitionRequest in JSON: %s; this line and all after it were not applied", n, requestjson.Explain(err, step))
 		}
 		if err := stream.Send(step); errors.Is(err, io.EOF) {
 			return nil // forwardResults receives the reason

@@ -5,12 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/tidwall/gjson"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/wire/requestjson"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -36,7 +35,7 @@ func (a *API) countUnreadable(r *http.Request, path map[string]string, data []by
 	}
 	var steps []*spexv1.TransitionRequest
 	for _, text := range texts {
-		step := salvage(text)
+		step := requestjson.Salvage(text)
 		step.Namespace, step.Id = cmp.Or(path["namespace"], step.Namespace), cmp.Or(path["id"], step.Id)
 		steps = append(steps, step)
 	}
@@ -45,19 +44,6 @@ func (a *API) countUnreadable(r *http.Request, path map[string]string, data []by
 	if ctx, err := runtime.AnnotateContext(ctx, a.mux, r, spexv1.InstanceService_Transition_FullMethodName); err == nil {
 		counter.CountUnreadable(ctx, steps)
 	}
-}
-
-// salvage returns what can be read of a step that cannot be decoded, as far as its count and its mark need it.
-func salvage(text gjson.Result) *spexv1.TransitionRequest {
-	field := func(name string) string { return string([]rune(text.Get(name).String())) }
-	step := &spexv1.TransitionRequest{
-		Namespace: field("namespace"), Spec: field("spec"), Id: field("id"), RequestId: cmp.Or(field("request_id"), field("requestId")),
-		Action: field("action"), ToState: cmp.Or(field("to_state"), field("toState")), Begins: text.Get("begins").Bool(),
-	}
-	if at, err := time.Parse(time.RFC3339Nano, cmp.Or(field("event_time"), field("eventTime"))); err == nil {
-		step.EventTime = timestamppb.New(at)
-	}
-	return step
 }
 
 // reportsSteps reports whether a request has steps or a beginning.

@@ -1,27 +1,29 @@
-package httpapi
+// Package requestjson reads requests in JSON, as they come over HTTP or from an outbox.
+package requestjson
 
 import (
 	"bytes"
 	"encoding/json"
 	"regexp"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
 
 // mayHaveScalars matches the JSON that quoteScalars may change.
 var mayHaveScalars = regexp.MustCompile(`"(data"|meta"|id"\s*:\s*[-0-9])`)
 
-// unmarshal reads a request. Unlike protojson, it takes numbers and booleans in data and meta as their text, so that an
+// Unmarshal reads a request. Unlike protojson, it takes numbers and booleans in data and meta as their text, so that an
 // amount never passes through a float, and null as no value. It takes a numeric id as its text too. Only a body that protojson refuses is read again.
-func unmarshal(body []byte, m proto.Message) error {
-	err := jsonIn.Unmarshal(body, m)
+func Unmarshal(body []byte, m proto.Message) error {
+	err := protojson.Unmarshal(body, m)
 	if err == nil || !mayHaveScalars.Match(body) {
 		return err
 	}
 	if !json.Valid(body) {
 		return json.Unmarshal(body, new(any)) // protojson may have stopped earlier, at a number that is fine
 	}
-	return jsonIn.Unmarshal(quoteScalars(body), m)
+	return protojson.Unmarshal(quoteScalars(body), m)
 }
 
 // quoteScalars rewrites the numeric ids and the objects data and meta of valid JSON, and copies the rest.

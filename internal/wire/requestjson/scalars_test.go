@@ -1,9 +1,10 @@
-package httpapi
+package requestjson
 
 import (
 	"encoding/json"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -20,7 +21,7 @@ func FuzzQuoteScalars(f *testing.F) {
 		}
 		var before, after spexv1.TransitionRequest
 		out := quoteScalars(in)
-		if !json.Valid(out) || jsonIn.Unmarshal(in, &before) == nil && (jsonIn.Unmarshal(out, &after) != nil || !proto.Equal(&before, &after)) {
+		if !json.Valid(out) || protojson.Unmarshal(in, &before) == nil && (protojson.Unmarshal(out, &after) != nil || !proto.Equal(&before, &after)) {
 			t.Errorf("%s became %s", in, out)
 		}
 	})

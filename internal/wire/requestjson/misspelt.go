@@ -1,11 +1,13 @@
-package httpapi
+package requestjson
 
 import (
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -21,10 +23,18 @@ var notWellKnown = regexp.MustCompile(`google\.protobuf\.(Timestamp|Duration)`)
 // sinceEpoch finds its error about a number that looks like a time, where no number belongs.
 var sinceEpoch = regexp.MustCompile(`unexpected token \d{10}`)
 
-// examples show how these are written.
+// TimeHint says how a time is written.
+const TimeHint = `write a time as a string in RFC 3339, with a T and a zone, such as "2026-03-14T09:05:00Z" or "2026-03-14T10:05:00.25+01:00"`
+
+// examples show how times and durations are written.
 var examples = map[string]string{
-	"Timestamp": `write a time as a string in RFC 3339, with a T and a zone, such as "2026-03-14T09:05:00Z" or "2026-03-14T10:05:00.25+01:00"`,
+	"Timestamp": TimeHint,
 	"Duration":  `write a duration as a string of seconds, such as "90s" or "0.5s"`,
+}
+
+// Explain returns the text of an error of Unmarshal, with the names of the schema and a hint.
+func Explain(err error, m proto.Message) string {
+	return withHint(schemaName(err.Error()), m.ProtoReflect().Descriptor())
 }
 
 // withHint adds to an error about JSON how a value is written, or the field that the caller may have meant: answers have
@@ -73,4 +83,23 @@ func fieldsWithin(of protoreflect.MessageDescriptor, seen map[protoreflect.FullN
 		}
 	}
 	return names
+}
+
+// badField finds the field in an error of protojson, which uses the camel-case name of the field.
+var badField = regexp.MustCompile(`^(.*?invalid value for \w+ field )(\w+)`)
+
+// schemaName replaces the name of a field in an error by its name in the schema.
+func schemaName(text string) string {
+	m := badField.FindStringSubmatch(text)
+	if m == nil {
+		return text
+	}
+	var name strings.Builder
+	for _, r := range m[2] {
+		if unicode.IsUpper(r) {
+			name.WriteByte('_')
+		}
+		name.WriteRune(unicode.ToLower(r))
+	}
+	return m[1] + name.String() + text[len(m[0]):]
 }
