@@ -130,10 +130,7 @@ func (d *droppedCalls) tell(ctx context.Context, by time.Time) {
 		if len(names) == 0 {
 			return
 		}
-		req := &spexv1.TransitionBatchRequest{Dropped: []*spexv1.DroppedSteps{dropped}}
-		_, err := unary(ctx, d.client, call{name: "TransitionBatch"}, req, func(ep *endpoint) rpc[spexv1.TransitionBatchRequest, spexv1.TransitionBatchResponse] {
-			return spexv1.NewInstanceServiceClient(ep.conn).TransitionBatch
-		})
+		err := d.client.sendDropped(ctx, dropped)
 		if err != nil && needsRetry(err) && fromRPC(err).Reason != typesv1.Reason_REASON_FEATURE_LEVEL {
 			return
 		}

@@ -272,6 +272,7 @@ var hostileCommands = map[string][]string{
 // write documentation or a new secret.
 var ownWords = map[string]bool{
 	"spex bench": true, "spex cert": true, "spex completion": true, "spex dev": true, "spex docs": true, "spex drill": true, "spex recover": true, "spex server": true, "spex token generate": true,
+	"spex outbox": true, // its rows need a database: see TestRefusedRowsAreHarmlessOnATerminal
 }
 
 func hostileFiles(t *testing.T) *strings.Replacer {

@@ -56,6 +56,8 @@ var jsonCommands = []jsonSection{
 	{"log check", "logs.LogCheckJSON", ""},
 	{"replay", "logs.ReplayJSON", ""},
 	{"ingest release", "ingest.releasedJSON", ""},
+	{"outbox sql", "ingest.outboxSQLJSON", ""},
+	{"outbox refused", "ingest.outboxRefusedJSON", ""},
 	{"ingest drop-slot", "ingest.droppedSlotsJSON", ""},
 	{"check", "compare.checkJSON", ""},
 	{"diff", "compare.reportJSON", ""},

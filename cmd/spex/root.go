@@ -86,7 +86,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
 		cli.CommandGroup{Title: "Start with these commands", Names: "dev spec/apply instance/transition deviations log/check"},
-		cli.CommandGroup{Title: "Check a running system", Names: "spec instance watch attach ingest replay refused namespaces"},
+		cli.CommandGroup{Title: "Check a running system", Names: "spec instance watch outbox attach ingest replay refused namespaces"},
 		cli.CommandGroup{Title: "Check files, without a server", Names: "log diff lts"},
 		cli.CommandGroup{Title: "Run a cluster", Names: "server cluster cert token changes notify backup restore recover"},
 		cli.CommandGroup{Title: "Test under faults and load", Names: "drill bench"},
@@ -96,7 +96,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 
 // offline are the commands that ask no server.
 var offline = []string{"attach", "server", "dev", "check", "diff", "log", "lts", "cert", "recover", "spec lint", "spec discover", "token generate", "drill agent",
-	"backup list", "backup verify", "refused list", "refused discard", "completion"}
+	"backup list", "backup verify", "refused list", "refused discard", "outbox", "completion"}
 
 // commands returns the top-level commands.
 func commands(a *cli.App) []*cobra.Command {
@@ -108,6 +108,7 @@ func commands(a *cli.App) []*cobra.Command {
 		model.NewCommand(a),
 		attach.NewCommand(a),
 		ingest.NewCommand(a),
+		ingest.NewOutboxCommand(a),
 		logs.NewReplayCommand(a),
 		instance.NewRefusedCommand(a),
 		logs.NewLogCommand(a),

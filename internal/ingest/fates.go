@@ -18,6 +18,7 @@ import (
 // The details of entries. An error may quote a record, so it is only in the log.
 const (
 	seeLog         = "The log of spex ingest says more."
+	seeAside       = "It is kept aside: see 'spex outbox refused'."
 	detailMisread  = "Amounts such as 2.000 were read with a decimal point before their field showed a decimal comma. Give the mapping a decimal_mark."
 	detailRemapped = "Records were read before with another mapping, and count as they were mapped then. Use --read-again to judge them anew."
 )
@@ -30,8 +31,14 @@ func (p *Pipeline) countRecord(r *source.Record, steps int, failure error) {
 	if r.Incomplete != "" {
 		p.sayOnce("changes are mapped as they are, and count as not checked: "+r.Incomplete, "first", mapping.PlaceOf(r))
 	}
+	if r.Ready != nil && len(r.Ready.Dropped) > 0 {
+		p.counts.DroppedFields += int64(len(r.Ready.Dropped))
+		p.sayOnce(noteDroppedFields, "first", r.Place.String(), "fields", shorten(strings.Join(r.Ready.Dropped, ", ")))
+	}
 	e := unaccountedEntry
 	switch outcome := p.mapper.Outcome; {
+	case failure != nil && p.ready != nil:
+		e = p.entryOf(bad, r, fmt.Sprintf("The record at %s is malformed. %s", r.Place, seeAside))
 	case failure != nil:
 		e = p.entryOf(bad, r, describeBad("The record at "+r.Place.String(), failure))
 	case r.Incomplete != "":
@@ -112,6 +119,9 @@ func (p *Pipeline) countEditLocked(it *item, r *spexv1.StepResponse) {
 // countStep counts a step that no shard counts in that way.
 func (p *Pipeline) countStep(f fate, it *item, detail string) {
 	e := entry{fate: f, spec: it.step.Spec, instance: it.step.Id, input: inputOf(p.Mapping, it.place, it.at), detail: detail}
+	if it.ready != nil && !slices.Contains(p.specNames(), e.spec) {
+		e.spec = ""
+	}
 	e.of = it.fingerprint().with(p.Mapping.Checksum) // another mapping makes other steps
 	p.books.add(e, 1)
 }
@@ -126,5 +136,9 @@ func (p *Pipeline) countRefusal(it *item, why error) {
 	if e, ok := errors.AsType[*client.Error](why); ok {
 		reason = " with " + strings.TrimPrefix(e.Reason.String(), "REASON_")
 	}
-	p.countStep(refused, it, fmt.Sprintf("A step of the record at %s was refused%s. %s", it.place, reason, seeLog))
+	advice := seeLog
+	if it.ready != nil {
+		advice = seeAside
+	}
+	p.countStep(refused, it, fmt.Sprintf("A step of the record at %s was refused%s. %s", it.place, reason, advice))
 }

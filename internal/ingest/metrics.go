@@ -18,6 +18,7 @@ var (
 	stepsDesc       = describe("steps_total", "Steps that Spex has answered, by what they did.", "effect")
 	remappedDesc    = describe("other_mapping_steps_total", "Steps of records that were read before with another mapping, and count as they were mapped then.")
 	conformanceDesc = describe("judged_steps_total", "Steps that were added to histories, by their conformance.", "conformance")
+	fieldsDesc      = describe("dropped_fields_total", "Unusable values in data and meta that the steps of an outbox were sent without.")
 	waitingDesc     = describe("waiting_steps", "Steps that are read and not stored yet.")
 	gapsDesc        = describe("gaps_total", "How often the source had lost records before they were read.")
 	sourceUpDesc    = describe("source_up", "1 unless the source cannot be read, or reading makes no progress.")
@@ -59,6 +60,7 @@ func (p collector) Collect(out chan<- prometheus.Metric) {
 		put(skippedDesc, prometheus.CounterValue, c.Effects[effect], Effects[effect])
 	}
 	put(remappedDesc, prometheus.CounterValue, c.OtherMapping)
+	put(fieldsDesc, prometheus.CounterValue, c.DroppedFields)
 	put(gapsDesc, prometheus.CounterValue, int64(c.Source.Gaps))
 	for i, effect := range Effects {
 		put(stepsDesc, prometheus.CounterValue, c.Effects[i], effect)

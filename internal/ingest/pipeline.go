@@ -77,6 +77,8 @@ type Options struct {
 	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
 	// Memos keeps what the source remembers. With nil, it remembers nothing.
 	Memos Memos
+	// Relaying is needed if the source has steps.
+	Relaying Relaying
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
 	// ReadAgain reads the source from its start, and has Spex judge its instances anew.
@@ -99,8 +101,10 @@ type Pipeline struct {
 	source   source.Source
 	// joiner is nil unless the mapping needs one.
 	joiner *join.Joiner
-	queue  *queue
-	specs  specs
+	// ready is nil unless the source has steps.
+	ready *readySteps
+	queue *queue
+	specs specs
 	// destination is known before the source begins to read.
 	destination destination
 	readings    readings
@@ -170,6 +174,9 @@ func New(o Options) (*Pipeline, error) {
 	default:
 		p.readings.again = time.Now().UnixNano()
 	}
+	if o.Mapping.Source.Abilities().HasSteps {
+		p.ready = &readySteps{p: p, holds: map[string]int{}}
+	}
 	p.number = rand.Uint64()
 	p.books.clear(o.Mapping.IgnoredKeys())
 	p.mark = newWatermark(p)
@@ -201,12 +208,13 @@ func (p *Pipeline) Run(ctx context.Context) error {
 		if !errors.Is(err, errOtherCluster) {
 			return err
 		}
-		resyncer, ok := p.source.(source.Resyncer)
-		if !ok {
+		switch resyncer, ok := p.source.(source.Resyncer); {
+		case ok:
+			p.Log.Warn(err.Error() + ". All rows will be read again")
+			resyncer.Resync()
+		case p.ready == nil: // a source of steps has nothing to read again, and reports a gap
 			return errStartAgain
 		}
-		p.Log.Warn(err.Error() + ". All rows will be read again")
-		resyncer.Resync()
 		dropped := p.Counts().Waiting
 		p.queue = newQueue()
 		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [memoLane + 1]obstacle{} })
@@ -241,6 +249,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 		former := formerIDs{cluster: p.Cluster, waits: func(err error) { p.noteWait(lanes, err) }, found: map[string]string{}}
 		p.mapper.Stored = func(ids []string) string { return former.find(p.failed, ids) }
 		running.Go(func() { p.watchCluster(p.failed) })
+		if p.ready != nil {
+			running.Go(func() { p.ready.watchSpecs(p.failed) })
+		}
 		for i := range lanes {
 			running.Go(func() { p.send(p.failed, i) })
 		}
@@ -258,6 +269,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 	if p.joiner != nil {
 		into = joinedSink{sink{p}, p.joiner}
 		defer p.joiner.Close()
+	}
+	if p.ready != nil {
+		into = receiver{sink{p}}
 	}
 	err := p.source.Read(reading, into)
 	whole := err == nil && reading.Err() == nil

@@ -34,6 +34,8 @@ type item struct {
 	deletion, row bool
 	// json and eventID are those of its record.
 	json, eventID string
+	// ready is that of its record.
+	ready *source.Ready
 }
 
 // mark is to be called when the first steps steps are done.
@@ -80,7 +82,7 @@ func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 	defer q.mu.Unlock()
 	for _, step := range steps {
 		i := maphash.String(q.seed, step.Id) % lanes
-		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, r.Position, q.added, r.Kind == source.Delete, r.Key != nil, r.JSON, r.EventID}); len(q.lanes[i]) == 1 {
+		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, r.Position, q.added, r.Kind == source.Delete, r.Key != nil, r.JSON, r.EventID, r.Ready}); len(q.lanes[i]) == 1 {
 			q.work[i].Set()
 		}
 		q.added.steps++

@@ -71,6 +71,14 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		}
 		return
 	}
+	if r.Ready != nil {
+		step := r.Ready.Step
+		step.Reading = shared[inOrder]
+		if r.Database != 0 && rs.tellsCommits.Load() {
+			step.Reading = rs.commits.of(inOrder, step.Reading, r, step.EventTime)
+		}
+		return
+	}
 	if rs.again != 0 {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()

@@ -37,6 +37,9 @@ type Cluster interface {
 func (p *Pipeline) awaitCluster(ctx context.Context) error {
 	for {
 		err := p.checkCluster(ctx)
+		if err == nil && p.ready != nil {
+			err = p.ready.start(ctx)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -111,6 +114,9 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 		return batch, gaveUp
 	}
 	p.countResults(batch, results)
+	if p.ready != nil {
+		return p.ready.sortOut(ctx, batch, results, gaveUp)
+	}
 	open = batch[:0]
 	failed, reused := map[string]bool{}, map[entity]source.Position{}
 	for i, result := range results {
@@ -132,7 +138,7 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 			open, wait = append(open, it), err
 		case errors.Is(err, client.ErrRequestIDReused) && p.Mapping.Revert(it.step, &source.Record{JSON: it.json, EventID: it.eventID}):
 			open = append(open, it)
-		case !slices.ContainsFunc(refusals, func(reason error) bool { return errors.Is(err, reason) }):
+		case !isAny(err, refusals):
 			open, wait = append(open, it), err
 		default:
 			if p.refused(it, err); errors.Is(err, client.ErrRequestIDReused) {
@@ -152,6 +158,10 @@ var refusals = []error{
 	client.ErrRequestIDReused, client.ErrModelLimit,
 }
 
+func isAny(err error, reasons []error) bool {
+	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
+}
+
 func (p *Pipeline) refused(it item, err error) {
 	if it.deletion && errors.Is(err, client.ErrInstanceInUse) {
 		// The key of a deleted row may fit the steps of several specifications.
@@ -159,7 +169,7 @@ func (p *Pipeline) refused(it item, err error) {
 		p.books.add(entry{fate: foreign, spec: it.step.Spec}, 1)
 		return
 	}
-	if !it.deletion {
+	if !it.deletion && it.ready == nil {
 		p.skipped.add(it.at, it.step.Id)
 	}
 	p.countRefusal(&it, err)

@@ -47,10 +47,14 @@ type Counts struct {
 	Unaccounted int64
 	// Misread counts the amounts that were sent with a decimal mark that later ones have put in doubt.
 	Misread int64
+	// DroppedFields counts the unusable values in data and meta that ready steps were sent without.
+	DroppedFields int64
 	// Replaced counts the instances that ReadAgain has judged anew, and Kept those that it could not.
 	Replaced, Kept int64
 	// Conformance counts the steps that this run has added to histories.
 	Conformance map[string]int64
+	// Specs has the specifications that the steps may be of.
+	Specs []string
 	// Source is the last status of the source.
 	Source source.Status
 	// WaitsFor is why steps cannot be stored at present, or "".
@@ -104,6 +108,7 @@ func (p *Pipeline) Counts() Counts {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.counts
+	c.Specs = p.specNames()
 	p.books.fill(&c)
 	c.Conformance = maps.Clone(c.Conformance)
 	first := cmp.Or(p.waits[:]...)
@@ -152,8 +157,8 @@ func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult
 			if int(effect) >= len(c.Effects) || effect < 0 { // of a later release
 				effect = client.EffectStep
 			}
-			// The client makes UUIDs, whose duplicates are retries of this run. Other ids are those of events.
-			if r.Duplicate && uuid.Validate(result.RequestId) != nil {
+			// The client makes UUIDs, whose duplicates are retries of this run. Other ids, and those of ready steps, are those of events.
+			if r.Duplicate && (p.ready != nil || uuid.Validate(result.RequestId) != nil) {
 				effect = client.EffectAlreadyRead
 			}
 			if step := batch[i].step; effect == client.EffectSkipped && isAside(step) {
@@ -235,7 +240,7 @@ func (p *Pipeline) watch(ctx context.Context) {
 
 // warnOfUnused logs the parts of the mapping that have found nothing so far, each once.
 func (p *Pipeline) warnOfUnused() {
-	if p.Recorded != nil { // a sample need not have all kinds of rows
+	if p.Recorded != nil || p.ready != nil { // a sample need not have all kinds of rows, and ready steps have no mapping
 		return
 	}
 	p.mapMu.Lock()

@@ -149,6 +149,13 @@ func (w *watermark) accepted() int64 {
 	return w.said.changes
 }
 
+// isTaken reports whether Spex has taken the last watermark.
+func (w *watermark) isTaken() bool {
+	w.sending.Lock()
+	defer w.sending.Unlock()
+	return !w.failing
+}
+
 // tell sends the news until no more is owed.
 func (w *watermark) tell(ctx context.Context, owed func() bool) error {
 	for w.SetWatermark != nil && owed() {
@@ -207,7 +214,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	taken := w.confirmations.telling()
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
-		Source: w.Mapping.Name, Specs: w.Mapping.Specs(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
+		Source: w.Mapping.Name, Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
 		Unread: n.unread,
 	}
 	req.Records = w.books.report(w.said.changes)

@@ -50,6 +50,10 @@ type drillWatch struct {
 	expire  bool
 	expired error
 
+	// settle is --settle, and undelivered says why outboxes may still have steps of the drill.
+	settle      time.Duration
+	undelivered string
+
 	// young has the findings that a late step may withdraw.
 	young youngFindings
 
@@ -129,7 +133,7 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 }
 
 func newDrillWatch(now func() time.Time, describe describer, after time.Duration) *drillWatch {
-	return &drillWatch{now: now, windows: drill.NewWindows(after), describe: describe, last: map[uint32]uint64{}, kinds: map[drill.Deviation]bool{}}
+	return &drillWatch{now: now, settle: after, windows: drill.NewWindows(after), describe: describe, last: map[uint32]uint64{}, kinds: map[drill.Deviation]bool{}}
 }
 
 // collect reads reports until the watch ends.
@@ -193,7 +197,7 @@ func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 		faults = append(faults, o.Fault)
 	}
 	out := d.windows.Sorted(faults)
-	out.Missing = d.missing
+	out.Missing = cmp.Or(d.missing, d.undelivered)
 	return out
 }
 

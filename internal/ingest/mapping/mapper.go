@@ -67,6 +67,10 @@ var before = jsonrecords.PathOf("before")
 
 // Map is MapJoined for a mapping that follows no key.
 func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
+	if r.Ready != nil {
+		p.steps = append(p.steps[:0], r.Ready.Step)
+		return p.steps, nil
+	}
 	return p.MapJoined(r, nil)
 }
 

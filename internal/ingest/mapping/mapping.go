@@ -145,8 +145,11 @@ func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
 
 func (p Place) wrap(err error) error { return fmt.Errorf("%s: %w", p, err) }
 
-// Specs returns the names of the specifications, each once.
+// Specs returns the names of the specifications, each once. An outbox may name none.
 func (m *Mapping) Specs() (names []string) {
+	if m.Source.Outbox != nil {
+		return m.Source.Outbox.Specs
+	}
 	for _, s := range m.Steps {
 		if !slices.Contains(names, s.Spec) {
 			names = append(names, s.Spec)

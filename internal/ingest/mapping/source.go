@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/jsonl"
 	"github.com/spexio/spex/internal/ingest/kafka"
+	"github.com/spexio/spex/internal/ingest/outbox"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -15,6 +16,13 @@ type Source struct {
 	JSONL    *jsonl.Config    `yaml:"jsonl"`
 	Postgres *postgres.Config `yaml:"postgres"`
 	Kafka    *kafka.Config    `yaml:"kafka"`
+	// Outbox is set by OfOutbox.
+	Outbox *outbox.Config `yaml:"-"`
+}
+
+// OfOutbox returns the mapping of an outbox, which has no file and no steps.
+func OfOutbox(c outbox.Config) *Mapping {
+	return &Mapping{Name: c.SourceName(), Source: Source{Outbox: &c}, Unknown: Hold, Delay: outbox.Delay, Checksum: 1}
 }
 
 func (s Source) open(o source.Options) (source.Source, error) {
@@ -25,6 +33,8 @@ func (s Source) open(o source.Options) (source.Source, error) {
 		return kafka.New(*s.Kafka, o)
 	case s.JSONL != nil:
 		return jsonl.New(*s.JSONL, o)
+	case s.Outbox != nil:
+		return outbox.New(*s.Outbox, o), nil
 	}
 	return nil, errors.New("the mapping has no source")
 }
@@ -38,6 +48,8 @@ func (s Source) Abilities() source.Abilities {
 		return s.Kafka.Abilities()
 	case s.JSONL != nil:
 		return s.JSONL.Abilities()
+	case s.Outbox != nil:
+		return s.Outbox.Abilities()
 	}
 	return source.Abilities{}
 }

@@ -65,9 +65,9 @@ var defaultSettings = map[string]string{
 // foreignParameters are those that Prisma and the pool of pgx put into a shared connection string.
 var foreignParameters = regexp.MustCompile(`^(schema|connection_limit|socket_timeout|pgbouncer|pool_.*|replication)$`)
 
-// parseURL reads a connection string. Its errors quote nothing, and it refuses a string in
+// ParseURL reads a connection string. Its errors quote nothing, and it refuses a string in
 // which a part of the password may have been taken for something that later errors quote.
-func parseURL(variable, text string) (*pgconn.Config, error) {
+func ParseURL(variable, text string) (*pgconn.Config, error) {
 	if text == "" {
 		return nil, fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE", variable)
 	}
@@ -90,6 +90,17 @@ func parseURL(variable, text string) (*pgconn.Config, error) {
 			delete(c.RuntimeParams, name)
 		}
 	}
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, answerTime)
+	c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
+	return c, nil
+}
+
+// parseURL is ParseURL with the settings that replication needs. A pooler refuses them.
+func parseURL(variable, text string) (*pgconn.Config, error) {
+	c, err := ParseURL(variable, text)
+	if err != nil {
+		return nil, err
+	}
 	settings := maps.Clone(defaultSettings)
 	maps.Copy(settings, c.RuntimeParams)
 	for name, value := range sessionSettings {
@@ -97,8 +108,6 @@ func parseURL(variable, text string) (*pgconn.Config, error) {
 		settings[name] = value
 	}
 	c.RuntimeParams = settings
-	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, answerTime)
-	c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	return c, nil
 }
 

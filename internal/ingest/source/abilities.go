@@ -21,6 +21,8 @@ type Abilities struct {
 	KeepsStart bool
 	// HasHalfRecords is set if the input may end in half a record for any time, so that growth without progress is no stall.
 	HasHalfRecords bool
+	// HasSteps is set if the records are Ready, and may be of any specification.
+	HasSteps bool
 	// Nameless is set if the places of records do not tell one input from another.
 	Nameless bool
 }

@@ -9,6 +9,7 @@
 //   - A run on another machine notices a gap: keep a memo in the [Memory]. The [Sampler] stands in for a missing memo.
 //   - Entities that vanish without a record lose their instances: sweep the [Inventory].
 //   - Steps read several rows: give the [Joiner] a [Database], and end each transaction as [Transactional] says.
+//   - Records are steps already, and are gone once they are confirmed: give each a [Ready] step, and tell the [Receiver] what is lost.
 package source
 
 import (
@@ -104,6 +105,8 @@ type Record struct {
 	// JSON is the valid JSON object that the mapping calls e. Changes of rows have
 	// Debezium's shape: op (c, u, d or r), before, after and source.
 	JSON string
+	// Ready is set if the record needs no mapping.
+	Ready *Ready
 	// Err, instead of JSON, says why the record cannot be read. The mapping decides
 	// whether it is skipped or stops the run.
 	Err error

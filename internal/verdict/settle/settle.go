@@ -25,6 +25,9 @@ const (
 	Longest = 5 * time.Minute
 )
 
+// OutboxPrefix begins the name of each source that is an outbox. No mapping has a dot in its name.
+const OutboxPrefix = "outbox."
+
 // Until returns the time up to which the findings that a shard has stored have settled. missing has the times, in Unix nanoseconds,
 // from which on steps may still be on their way: watermarks, and the event times of steps that have just arrived. age is the settle_time.
 func Until(now time.Time, age time.Duration, missing ...int64) time.Time {

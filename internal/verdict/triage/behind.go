@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/settle"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -37,6 +38,22 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 		}
 		b.Text = "Not checked" + since(b) + ": " + why
 		list = append(list, b)
+	}
+	return list
+}
+
+// outboxesOnTheirWay tells a caller who asks only for times how far each outbox is delivered: Since is its watermark, and LastTime the
+// time that a gate waits for. An outbox that is not read fails the gate anyway.
+func outboxesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	if !req.GetSettling().GetOnlyTime() {
+		return nil
+	}
+	for _, w := range marks {
+		moves := now.Sub(time.Unix(0, w.Time)) <= stillFor && w.WaitsFor == ""
+		if moves && strings.HasPrefix(w.Source, settle.OutboxPrefix) {
+			text := fmt.Sprintf("The source %q may still have steps.", w.Source)
+			list = append(list, &spexv1.BlindSpot{Kind: Unsettled, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until), LastTime: Timestamp(now.UnixNano()), Text: text})
+		}
 	}
 	return list
 }

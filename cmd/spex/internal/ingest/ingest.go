@@ -43,6 +43,7 @@ type ingestOptions struct {
 	specs                          []string
 	comparing                      source.Comparing
 	overrides                      mapping.Overrides
+	outbox                         OutboxOptions
 }
 
 // minCompareRate keeps the pause after a query far below the time for which a snapshot may be idle.
@@ -80,11 +81,16 @@ what it has read; a second signal ends it at once. It prints a summary of this r
 deviations of its specifications, also earlier ones. The exit status is 0 if every step that
 was read is stored or skipped, 1 if a gate fails, and otherwise 3.
 
-docs/ingest.md describes mappings, and docs/postgres.md how to watch a database.`,
+With --outbox there is no MAPPING: the rows of that table are steps, which services have
+inserted in their own transactions. The database is PostgreSQL, MySQL or MariaDB.
+
+docs/ingest.md describes mappings, docs/postgres.md how to watch a database, and
+docs/outbox.md the outbox.`,
 		Example: `  spex ingest jobs.yaml --dry-run
-  spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310`,
-		Args: cli.ExactArgs("MAPPING"),
-		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args[0], o) },
+  spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310
+  spex ingest --outbox spex_outbox`,
+		Args: o.outbox.checkArguments,
+		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args, o) },
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
 	cmd.Flags().BoolVar(&o.moreFollows, "more-follows", false, "let deadlines wait at the end of the input, since another run will bring later records")
@@ -97,6 +103,7 @@ docs/ingest.md describes mappings, and docs/postgres.md how to watch a database.
 	cmd.Flags().DurationVar(&o.overrides.MaxStall, "max-stall", 0, "with Debezium: take the database to be quiet after this `duration` without a record; replaces the key max_stall")
 	cmd.Flags().StringVar(&o.overrides.Values, "values", "", "with PostgreSQL: `how` char(n), citext and money are read, canonical or printed; replaces the key values")
 	cmd.Flags().Var(&o.overrides.NumberIDs, "number-ids", eventlog.UsageNumberIDs)
+	o.outbox.flags(cmd)
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
@@ -136,7 +143,7 @@ func (w overProgress) Write(line []byte) (int, error) {
 	return len(line), err
 }
 
-func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) error {
+func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) error {
 	if o.dryRun && o.gates.Any() {
 		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation and --fail-on-unchecked")
 	}
@@ -146,7 +153,7 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	if o.dryRun && o.readAgain {
 		return cli.Usagef("--dry-run judges nothing: leave out --read-again")
 	}
-	m, err := ReadMapping(a, path)
+	m, err := o.mapping(a, args)
 	if err != nil {
 		return err
 	}
@@ -175,15 +182,17 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
 		options.Cluster, options.Memos, options.ReadAgain = c, c, o.readAgain
 		options.SetWatermark, options.MoreFollows = c.SetWatermark, o.moreFollows
+		options.Relaying = c
 		var before view.Standing
 		if o.gates.Deviation {
-			before = view.ReadStanding(ctx, a, c, m.Specs()...)
+			specs, _ := ingest.SpecsOf(ctx, c, m) // without an earlier list, all deviations count
+			before = view.ReadStanding(ctx, a, c, specs...)
 		}
 		counts, err := RunPipeline(ctx, a, options, o.metricsListen, true)
 		if err != nil && counts.Records == 0 {
 			return err
 		}
-		summary, standing := ingestToJSON(m.Name, counts), o.gates.ReadStanding(ctx, a, c, m.Specs()...)
+		summary, standing := ingestToJSON(m.Name, counts), o.gates.ReadStanding(ctx, a, c, counts.Specs...)
 		standing.Source = m.Name
 		summary.Specs = standing.JSON()
 		err = errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
@@ -206,6 +215,16 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		}
 		return cmp.Or(summary.check(o.gates, outOfOrder), standing.Check(o.gates, before.Since()))
 	})
+}
+
+func (o ingestOptions) mapping(a *cli.App, args []string) (*mapping.Mapping, error) {
+	if o.outbox.Table == "" {
+		return ReadMapping(a, args[0])
+	}
+	if len(o.specs) > 0 {
+		return nil, cli.Usagef("an outbox has no mapping to compare: leave out --spec")
+	}
+	return o.outbox.Mapping(a)
 }
 
 func (o ingestOptions) checkComparing(m *mapping.Mapping) error {

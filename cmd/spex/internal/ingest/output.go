@@ -37,6 +37,7 @@ type ingestJSON struct {
 	Gaps          int                 `json:"gaps"`           // how often the source had lost records before they were read
 	OtherMapping  int64               `json:"other_mapping"`  // steps of records that were read before with another mapping
 	Misread       int64               `json:"misread"`        // amounts that were read with a decimal point before their field showed a decimal comma
+	DroppedFields int64               `json:"dropped_fields"` // unusable fields that the steps of an outbox were sent without
 	Replaced      int64               `json:"replaced"`       // instances that `--read-again` has judged anew
 	Kept          int64               `json:"kept"`           // instances that it could not
 	Specs         []view.StandingJSON `json:"specs"`          // how the specifications of the mapping stand now
@@ -47,7 +48,7 @@ func ingestToJSON(name string, c ingest.Counts) ingestJSON {
 		Mapping: name, Records: c.Records, Unmatched: c.Unmatched, Bad: c.Bad, Steps: c.Steps, Refused: c.Refused, Waiting: c.Waiting,
 		Effects: map[string]int64{}, Conformance: map[string]int64{}, Deviations: c.Deviations(), Gaps: c.Source.Gaps,
 		OtherMapping: c.OtherMapping, Incomplete: c.Incomplete, Misread: c.Misread, Replaced: c.Replaced, Kept: c.Kept,
-		Edited: c.Edited, UnknownValues: c.UnknownValues, Orphans: c.Orphans, Unaccounted: c.Unaccounted,
+		Edited: c.Edited, UnknownValues: c.UnknownValues, Orphans: c.Orphans, Unaccounted: c.Unaccounted, DroppedFields: c.DroppedFields,
 	}
 	for i, effect := range ingest.Effects {
 		out.Effects[effect] = c.Effects[i]
@@ -138,6 +139,9 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	}
 	if s.Misread > 0 {
 		l.Add("amounts", cli.Cell{Text: fmt.Sprintf("%d may have been misread: give decimal_mark, and use --read-again", s.Misread), Style: cli.Warn})
+	}
+	if s.DroppedFields > 0 {
+		l.Add("fields", cli.Cell{Text: fmt.Sprintf("%d dropped as unusable, see the log", s.DroppedFields), Style: cli.Warn})
 	}
 	if s.Replaced+s.Kept > 0 {
 		var instances tallies

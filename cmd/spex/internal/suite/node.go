@@ -37,7 +37,7 @@ var ofOtherCluster = []string{"SPEX_CA", "SPEX_CERT", "SPEX_KEY", "SPEX_SERVER_N
 func (n Node) environment(env []string) []string {
 	env = slices.DeleteFunc(env, func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		return slices.Contains(ofOtherCluster, name)
+		return slices.Contains(ofOtherCluster, name) || name == "SPEX_DISABLED"
 	})
 	if n.TLS != nil {
 		env = append(env, "SPEX_CA="+n.TLS.CA)
@@ -113,6 +113,9 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 		return s, err
 	}
 	defer c.Close()
+	if err := view.AwaitOutboxes(ctx, a, c, "", func() {}); err != nil {
+		return s, err
+	}
 	// The instances come first, so that a deadline which passes meanwhile is in the list.
 	for in, err := range c.List(ctx, client.ListFilter{PageSize: client.MaxPage}) {
 		if err != nil {

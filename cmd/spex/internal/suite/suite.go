@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
@@ -25,6 +26,7 @@ type Options struct {
 	// Command is the program with its arguments.
 	Command []string
 
+	outbox          ingest.OutboxOptions
 	junit           string
 	expireDeadlines bool
 	gates           view.Gates
@@ -34,6 +36,7 @@ type Options struct {
 func (o *Options) Flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.junit, "junit", "", "with a command: also write the result to this `file`, as JUnit XML")
+	f.StringVar(&o.outbox.Table, "outbox", "", "with a command: deliver and delete the steps in this `table` of the database at DATABASE_URL, and wait until it is empty")
 	f.BoolVar(&o.expireDeadlines, "expire-deadlines", false, "with a command: count the deadlines and timeouts that are open at its end as missed")
 	f.BoolVar(&o.gates.Deviation, "fail-on-deviation", true, "with a command: exit with status 1 for a deviation, or if nothing was checked")
 	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 if anything was not checked, except for a rule whose case did not come up")
@@ -41,6 +44,9 @@ func (o *Options) Flags(cmd *cobra.Command) {
 
 // CheckUnused returns an error if a flag is given that needs a command.
 func (o *Options) CheckUnused() error {
+	if o.outbox.Table != "" {
+		return cli.Usagef("--outbox needs a command: add one after --, or run 'spex ingest --outbox' beside spex dev")
+	}
 	if o.junit != "" || o.expireDeadlines || o.gates.Unchecked {
 		return cli.Usagef("--junit, --expire-deadlines and --fail-on-unchecked need a command: add one after --")
 	}
@@ -49,6 +55,15 @@ func (o *Options) CheckUnused() error {
 
 // Run runs the command, and prints the result. A failure of the command comes before any other error.
 func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
+	awaitRelay := func(context.Context) error { return nil }
+	if o.outbox.Table != "" {
+		r, err := o.startRelay(ctx, a, node)
+		if err != nil {
+			return err
+		}
+		defer r.stop()
+		awaitRelay = r.awaitReady
+	}
 	status, err := o.execute(ctx, a, node)
 	if err != nil {
 		return err
@@ -60,7 +75,10 @@ func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
 	if ctx.Err() != nil {
 		return cmp.Or(failed, ctx.Err())
 	}
-	err = o.report(ctx, a, node, status)
+	err = awaitRelay(ctx)
+	if err == nil {
+		err = o.report(ctx, a, node, status)
+	}
 	if failed != nil && err != nil {
 		a.Notef("spex: %v", err)
 	}

@@ -98,6 +98,9 @@ func (g Gates) List(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if !g.Any() {
 		return list(req)
 	}
+	if err := AwaitOutboxes(ctx, a, c, req.GetSpec(), func() {}); err != nil {
+		return nil, err
+	}
 	return awaitSettled(ctx, a, req, list, func(resp *spexv1.ListDeviationsResponse) bool {
 		var inDoubt uint64
 		for _, b := range unsettled(resp) {

@@ -1,0 +1,52 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/drill"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// awaitOutboxes returns when Spex has the steps that are now in outboxes. A deviation has the time of its report, so the window of the
+// last fault stays open meanwhile. A failure fails the gates.
+func (d *drillWatch) awaitOutboxes(ctx context.Context, a *cli.App, faults []drill.Fault) {
+	if d.before == nil {
+		return
+	}
+	extend := func(by time.Duration) {
+		if len(faults) > 0 {
+			last := faults[len(faults)-1]
+			now, _ := d.since(d.now())
+			last.Whole = max(last.Whole, now+by-d.settle)
+			d.windows.Tell(last)
+		}
+	}
+	waited := false
+	waiting := func() {
+		waited = true
+		extend(time.Hour)
+	}
+	var namespaces []string
+	err := inNamespace(ctx, d.options, d.options.Namespace, func(c *client.Client) error {
+		resp, err := c.Namespaces(ctx)
+		namespaces = cli.MapSlice(resp.GetNamespaces(), (*spexv1.NamespaceInfo).GetName)
+		return err
+	})
+	for _, name := range namespaces {
+		if err == nil && (d.only == "" || name == d.only) {
+			err = inNamespace(ctx, d.options, name, func(c *client.Client) error { return view.AwaitOutboxes(ctx, a, c, "", waiting) })
+		}
+	}
+	if waited {
+		extend(0)
+	}
+	d.undelivered = ""
+	if err != nil {
+		d.undelivered = fmt.Sprintf("wait for the outboxes: %v", err)
+	}
+}

@@ -1,0 +1,155 @@
+package ingest
+
+import (
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/outbox"
+	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/spec"
+)
+
+// OutboxOptions choose an outbox in the place of a mapping.
+type OutboxOptions struct {
+	// Table is empty without an outbox. Patient is that of outbox.Config.
+	Table   string
+	Patient bool
+
+	name  string
+	specs []string
+}
+
+func (o *OutboxOptions) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.Table, "outbox", "", "in the place of MAPPING: deliver and delete the steps in this `table` of the database at "+outbox.URLVariable)
+	f.StringVar(&o.name, "outbox-name", "", "`name` that tells this outbox from others (default: that of the database)")
+	f.StringSliceVar(&o.specs, "outbox-specs", nil, "`names` of the specifications whose deadlines and gates wait for the outbox (default: all of the namespace)")
+}
+
+// checkArguments wants either an outbox or a mapping.
+func (o *OutboxOptions) checkArguments(cmd *cobra.Command, args []string) error {
+	switch {
+	case o.Table != "" && len(args) > 0:
+		return cli.Usagef("an outbox needs no mapping: leave out %q, or --outbox", args[0])
+	case o.Table != "":
+		return nil
+	case o.name != "" || len(o.specs) > 0:
+		return cli.Usagef("--outbox-name and --outbox-specs need --outbox")
+	}
+	return cli.ExactArgs("MAPPING")(cmd, args)
+}
+
+// Mapping returns the mapping that stands for the outbox.
+func (o *OutboxOptions) Mapping(a *cli.App) (*mapping.Mapping, error) {
+	table, err := outbox.NewTable(o.Table, a.Env(outbox.URLVariable))
+	if err != nil {
+		return nil, cli.Usagef("--outbox: %v", err)
+	}
+	specs := slices.Compact(slices.Sorted(slices.Values(o.specs)))
+	m := mapping.OfOutbox(outbox.Config{Table: table, Name: o.name, Namespace: a.Namespace(), Specs: specs, Patient: o.Patient})
+	if err := spec.CheckSource("--outbox-name", m.Name); err != nil {
+		return nil, cli.Usagef("%v", err)
+	}
+	return m, nil
+}
+
+// NewOutboxCommand returns the command spex outbox.
+func NewOutboxCommand(a *cli.App) *cobra.Command {
+	return cli.GroupCommand(&cobra.Command{
+		Use:   "outbox COMMAND",
+		Short: "Report steps in your own transactions, so that no crash loses one",
+		Long: `A service inserts each step into a table, in the transaction that takes the step.
+'spex ingest --outbox TABLE' delivers the rows to Spex, and deletes them.
+
+docs/outbox.md shows how.`,
+	}, newOutboxSQLCommand(a), newOutboxRefusedCommand(a))
+}
+
+// outboxSQLJSON has the SQL for an outbox.
+type outboxSQLJSON struct {
+	SQL string `json:"sql"` // the statement that creates the table
+}
+
+func newOutboxSQLCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:       "sql KIND",
+		Short:     "Print the SQL that creates the table",
+		Long:      "Print the SQL that creates the table of an outbox. KIND is postgres, mysql or mariadb.",
+		Example:   "  spex outbox sql postgres",
+		Args:      cli.ExactArgs("KIND"),
+		ValidArgs: []string{"postgres", "mysql", "mariadb"},
+	}
+	table := cmd.Flags().String("table", outbox.DefaultTable, "`name` of the table")
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		text, err := outbox.SQL(args[0], *table)
+		if err != nil {
+			return cli.Usagef("%v", err)
+		}
+		return a.Emit(outboxSQLJSON{text}, func(w io.Writer, _ cli.Painter) { _, _ = io.WriteString(w, text) })
+	}
+	return cmd
+}
+
+// outboxRefusedJSON lists the rows of an outbox that are kept aside.
+type outboxRefusedJSON struct {
+	Rows  []outboxRowJSON `json:"rows"`  // the oldest rows
+	Total int64           `json:"total"` // the number of all
+}
+
+// outboxRowJSON is a row that is kept aside.
+type outboxRowJSON struct {
+	N       int64     `json:"n"`          // its key
+	Created time.Time `json:"created_at"` // when it was inserted
+	Step    string    `json:"step"`       // its first 2,048 characters
+	Reason  string    `json:"reason"`     // why it was not delivered
+}
+
+func newOutboxRefusedCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "refused",
+		Short: "List the rows that are kept aside, with their reasons",
+		Long: `List the rows of an outbox that are malformed, or that Spex has refused. The database is
+that of DATABASE_URL. To send a row again, correct it, and set its column refused to NULL.`,
+		Example: "  spex outbox refused",
+		Args:    cobra.NoArgs,
+	}
+	name := cmd.Flags().String("table", outbox.DefaultTable, "`name` of the table")
+	limit := cmd.Flags().Int("limit", 100, "the most `rows` to list")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *limit < 1 {
+			return cli.Usagef("--limit must be at least 1")
+		}
+		table, err := outbox.NewTable(*name, a.Env(outbox.URLVariable))
+		if err != nil {
+			return cli.Usagef("%v", err)
+		}
+		rows, total, err := table.Refused(cmd.Context(), *limit)
+		if err != nil {
+			return err
+		}
+		list := outboxRefusedJSON{[]outboxRowJSON{}, total}
+		for _, row := range rows {
+			list.Rows = append(list.Rows, outboxRowJSON(row))
+		}
+		return a.Emit(list, func(w io.Writer, _ cli.Painter) { list.draw(w, *name) })
+	}
+	return cmd
+}
+
+func (list outboxRefusedJSON) draw(w io.Writer, table string) {
+	if list.Total == 0 {
+		cli.Println(w, "No row is kept aside.")
+		return
+	}
+	for _, row := range list.Rows {
+		cli.Printf(w, "n=%d  %s  %s\n", row.N, cli.ShowTime(row.Created), termtext.Visible(row.Step))
+		cli.Printf(w, "  %s\n", termtext.Visible(row.Reason))
+	}
+	cli.Printf(w, "\n%d of %s kept aside. Once the cause is gone, send them again:\n", len(list.Rows), cli.Plural(list.Total, "row"))
+	cli.Printf(w, "  UPDATE %s SET refused = NULL WHERE refused IS NOT NULL;\n", table)
+}

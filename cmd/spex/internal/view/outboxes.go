@@ -1,0 +1,64 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/settle"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// outboxPause is the pause between two looks at the outboxes.
+const outboxPause = 250 * time.Millisecond
+
+// A Finder is what AwaitOutboxes needs of a *client.Client.
+type Finder interface {
+	FindDeviations(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+}
+
+// AwaitOutboxes returns when Spex has all steps that are now in the outboxes of a specification, or of the namespace if spec is empty.
+// It does not wait for an outbox whose relay has stopped: the list of deviations names that one, and fails its gates.
+// It calls waiting before each pause.
+func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder, spec string, waiting func()) error {
+	req := &spexv1.ListDeviationsRequest{Spec: spec, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}}
+	var began *timestamppb.Timestamp
+	for waited := time.Duration(0); ; waited += outboxPause {
+		resp, err := c.FindDeviations(ctx, req)
+		if errors.Is(err, client.ErrFeatureLevel) || errors.Is(err, client.ErrInvalidArgument) { // an earlier release has no outboxes
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		behind := ""
+		for _, b := range unsettled(resp) {
+			if b.GetSource() == "" {
+				continue
+			}
+			began = cmp.Or(began, b.GetLastTime())
+			if b.GetSince().AsTime().Before(began.AsTime()) {
+				behind = b.GetSource()
+			}
+		}
+		switch {
+		case behind == "":
+			return nil
+		case waited >= settle.Longest:
+			return fmt.Errorf("the source %q still has steps after %s: look at its relay, and at the clock of its database", behind, waited)
+		case waited == noteAfter:
+			a.Notef("waiting for the steps in the source %q", behind)
+		}
+		waiting()
+		if err := signal.Sleep(ctx, outboxPause); err != nil {
+			return err
+		}
+	}
+}

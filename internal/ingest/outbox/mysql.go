@@ -1,0 +1,171 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"database/sql"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+const mysqlExample = "mysql://USER:PASSWORD@HOST:3306/DATABASE"
+
+var mySQL = dialect{
+	create: `CREATE TABLE %s (
+  n          bigint NOT NULL AUTO_INCREMENT PRIMARY KEY,
+  id         varchar(36) NOT NULL DEFAULT (uuid()),
+  created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)),
+  step       longtext,
+  refused    text
+) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE utf8mb4_bin;
+`,
+	quote:       "`",
+	now:         "utc_timestamp(6)",
+	unlessThere: "on duplicate key update n = n",
+	deleteRows:  "delete o",
+	byKey:       "force index (primary)",
+	micros:      func(time string) string { return "timestampdiff(microsecond, '1970-01-01', " + time + ")" },
+	literal:     func(text string) string { return "x'" + hex.EncodeToString([]byte(text)) + "'" }, // the same in each sql_mode
+	findWriters: func(string) string { return "set transaction isolation level read uncommitted" },
+}
+
+func mysqlTable(text string) (Table, error) {
+	config, err := parseMySQL(text)
+	if err != nil {
+		return Table{}, fmt.Errorf("the environment variable %s: %w", URLVariable, err)
+	}
+	connector, err := mysql.NewConnector(config)
+	if err != nil {
+		return Table{}, err
+	}
+	connect := func(ctx context.Context) (connection, error) {
+		db := sql.OpenDB(connector)
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return nil, errors.Join(explainMySQL(err), db.Close())
+		}
+		c := mysqlConnection{db, conn}
+		// The default level would lock the gaps between rows, and so block inserts.
+		if _, err := c.run(ctx, "set session transaction isolation level read committed"); err != nil {
+			c.close()
+			return nil, err
+		}
+		return c, nil
+	}
+	return Table{dialect: &mySQL, database: config.DBName, connect: connect}, nil
+}
+
+// parseMySQL reads a URL. Its errors quote nothing, since any part may be the tail of a password.
+func parseMySQL(text string) (*mysql.Config, error) {
+	u, err := url.Parse(text)
+	if err != nil || len(u.Path) < 2 || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
+		return nil, errors.New("write " + mysqlExample + ", with %40 for @, %2F for /, %3F for ?, %23 for # and %25 for % in a name or password")
+	}
+	c := mysql.NewConfig()
+	c.User, c.DBName = u.User.Username(), u.Path[1:]
+	c.Passwd, _ = u.User.Password()
+	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
+	c.Logger = &mysql.NopLogger{}
+	c.Params = map[string]string{"autocommit": "1", "sql_safe_updates": "0", "lock_wait_timeout": "20", "innodb_lock_wait_timeout": "20"}
+	query := u.Query()
+	if socket := query.Get("socket"); socket != "" {
+		c.Net, c.Addr = "unix", socket
+	}
+	return c, secureMySQL(c, u.Hostname(), query)
+}
+
+// secureMySQL applies ssl-mode and ssl-ca. Other parameters are for the drivers of services, but none about TLS may be ignored.
+func secureMySQL(c *mysql.Config, host string, query url.Values) error {
+	for name := range query {
+		lower := strings.ToLower(name)
+		aboutTLS := strings.Contains(lower, "ssl") || strings.Contains(lower, "tls")
+		if aboutTLS && name != "ssl-mode" && name != "ssl-ca" {
+			return errors.New("the only parameters for TLS are ssl-mode and ssl-ca")
+		}
+	}
+	mode, authority := strings.ToUpper(query.Get("ssl-mode")), query.Get("ssl-ca")
+	if authority != "" {
+		mode = cmp.Or(mode, "VERIFY_IDENTITY")
+	}
+	switch mode {
+	case "DISABLED":
+	case "PREFERRED", "":
+		c.TLSConfig = "preferred"
+	case "REQUIRED":
+		c.TLSConfig = "skip-verify"
+	case "VERIFY_IDENTITY":
+		c.TLS = &tls.Config{ServerName: host}
+	default:
+		return errors.New("ssl-mode is DISABLED, PREFERRED, REQUIRED or VERIFY_IDENTITY")
+	}
+	if authority == "" {
+		return nil
+	}
+	if c.TLS == nil {
+		return errors.New("ssl-ca needs ssl-mode=VERIFY_IDENTITY")
+	}
+	pem, err := os.ReadFile(authority)
+	c.TLS.RootCAs = x509.NewCertPool()
+	if err != nil || !c.TLS.RootCAs.AppendCertsFromPEM(pem) {
+		return errors.New("ssl-ca names no readable file with certificates in PEM")
+	}
+	return nil
+}
+
+type mysqlConnection struct {
+	db   *sql.DB
+	conn *sql.Conn
+}
+
+func (c mysqlConnection) run(ctx context.Context, statement string) (rows [][]string, err error) {
+	result, err := c.conn.QueryContext(ctx, statement)
+	if err != nil {
+		return nil, explainMySQL(err)
+	}
+	defer result.Close()
+	columns, err := result.Columns()
+	if err != nil {
+		return nil, err
+	}
+	values, into := make([]sql.RawBytes, len(columns)), make([]any, len(columns))
+	for i := range values {
+		into[i] = &values[i]
+	}
+	for result.Next() {
+		if err := result.Scan(into...); err != nil {
+			return nil, err
+		}
+		rows = append(rows, texts(values))
+	}
+	return rows, result.Err()
+}
+
+// close has no error, since nothing is open.
+func (c mysqlConnection) close() {
+	_ = c.conn.Close()
+	_ = c.db.Close()
+}
+
+// mysqlAdvice has the advice for the numbers of mistakes.
+var mysqlAdvice = map[uint16]string{
+	1044: correctURL, 1045: correctURL, 1049: correctURL,
+	1054: createTable, 1146: createTable,
+	1142: grantRights, 1143: grantRights,
+	1665: "set binlog_format to ROW or MIXED",
+}
+
+func explainMySQL(err error) error {
+	if refusal, ok := errors.AsType[*mysql.MySQLError](err); ok && mysqlAdvice[refusal.Number] != "" {
+		return mistake{refusal, mysqlAdvice[refusal.Number]}
+	}
+	return err
+}

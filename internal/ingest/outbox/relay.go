@@ -1,0 +1,164 @@
+// Package outbox is the source of spex ingest for a transactional outbox: a table in PostgreSQL, MySQL or MariaDB into which services
+// insert their steps. Its relay delivers the rows and deletes them.
+//
+// Each statement is a transaction of its own, which locks only committed rows, by their keys. So the relay blocks no insert, holds nothing
+// while it waits for Spex, and works behind a pooler.
+//
+// Three goroutines have a connection each. The reader puts rows into the sink. The remover deletes the rows that Spex has stored, and keeps
+// the refused rows aside. The third holds the lease, and tells the sink the time of the oldest row that is left.
+//
+// A row counts once by its request id, and has no position: the numbers of rows do not follow the commits, and come again after a restore.
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/verdict/settle"
+)
+
+const (
+	// Delay is how far the watermark stays behind. It allows for the time between the clock of a row and its insertion.
+	Delay = time.Second
+	// tendEvery is how often the lease is renewed, and how often a failed statement is repeated.
+	tendEvery = time.Second
+	// stopPatience is how long the last deletions may take.
+	stopPatience = 2 * time.Second
+)
+
+// Config describes a relay.
+type Config struct {
+	Table Table
+	// Name tells outboxes apart. The default is the name of the database, and of the table unless that is DefaultTable.
+	Name string
+	// Namespace is where the steps go. Specs has the specifications whose deadlines wait for the outbox; none means all.
+	Namespace string
+	Specs     []string
+	// Patient waits for a database, a table or a right that is missing at the start.
+	Patient bool
+}
+
+// SourceName returns the name under which Spex knows the outbox.
+func (c Config) SourceName() string {
+	name := c.Table.database
+	if c.Table.name != DefaultTable {
+		name += "." + c.Table.name
+	}
+	return settle.OutboxPrefix + cmp.Or(c.Name, name)
+}
+
+// Abilities says what the source can do.
+func (Config) Abilities() source.Abilities {
+	return source.Abilities{
+		HasSteps:       true,
+		WhyNoJoins:     "outbox: its rows are steps",
+		InsteadOfAgain: "an outbox keeps no delivered rows: leave out --read-again",
+	}
+}
+
+type relay struct {
+	config  Config
+	options source.Options
+}
+
+// New returns the source, which has no connection yet. Its sink must be a source.Receiver.
+func New(c Config, o source.Options) source.Source { return relay{c, o} }
+
+// Read implements source.Source.
+func (r relay) Read(ctx context.Context, into source.Sink) error {
+	sink, ok := into.(source.Receiver)
+	if !ok {
+		return errors.New("the rows of an outbox are steps, and only spex ingest takes them")
+	}
+	table := r.config.Table
+	rd := &reader{session: table.session(), sink: sink, namespace: r.config.Namespace, database: source.DatabaseOf("", r.options.Name)}
+	defer rd.session.close()
+	if r.options.ReadOnly {
+		return rd.look(ctx)
+	}
+	rd.health = &health{sink: sink}
+	rd.lease = &lease{session: table.session(), sink: sink, holder: uuid.NewString(), destination: r.options.Destination.String()}
+	defer rd.lease.session.close()
+	if err := rd.session.checkRights(ctx); errors.As(err, new(mistake)) && !r.config.Patient {
+		return err
+	}
+	rd.remover = startRemover(context.WithoutCancel(ctx), table.session(), rd.health)
+	defer rd.remover.stop()
+
+	work, working := errgroup.WithContext(ctx)
+	work.Go(func() error { return rd.follow(working) })
+	work.Go(func() error { return r.tend(working, rd.lease, rd.health) })
+	err := work.Wait()
+
+	// Whatever stays in the table counts once when it is read again.
+	flushed := sink.Flush(context.WithoutCancel(ctx))
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopPatience)
+	defer cancel()
+	if flushed == nil {
+		_ = rd.remover.await(last)
+	}
+	rd.lease.release(last)
+	return err
+}
+
+// tend keeps the lease, the watermark and the status up to date until ctx ends.
+func (r relay) tend(ctx context.Context, l *lease, h *health) error {
+	var open openWriters
+	for {
+		heldBefore := l.held.Load()
+		err := l.renew(ctx)
+		status := source.Status{Standby: err == nil && !l.held.Load()}
+		if l.held.Load() {
+			if !heldBefore {
+				r.options.Log.Info("delivering the outbox", "table", r.config.Table.name, "source", r.options.Name)
+			}
+			var left backlog
+			left, err = open.backlog(ctx, l.session)
+			if err == nil {
+				status.Lag, status.LagUnit = left.rows(), source.Records
+				source.Reached(l.sink, left.since, true)
+			}
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		status.Err = err
+		h.report(status)
+		if err := signal.Sleep(ctx, tendEvery); err != nil {
+			return err
+		}
+	}
+}
+
+// health makes one status of what the three goroutines have seen. It is safe for concurrent use.
+type health struct {
+	sink source.Sink
+
+	mu sync.Mutex // guards the fields below
+	// reading and removing are the results of the last statements of the reader and the remover.
+	reading, removing error
+}
+
+// note sets one of the two results.
+func (h *health) note(result *error, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	*result = err
+}
+
+func (h *health) report(status source.Status) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !status.Standby {
+		status.Err = cmp.Or(status.Err, h.removing, h.reading)
+	}
+	h.sink.Report(status)
+}

@@ -1,0 +1,186 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// DefaultTable is the usual name of the table.
+	DefaultTable = "spex_outbox"
+	// URLVariable is the environment variable with the connection string.
+	URLVariable = "DATABASE_URL"
+	// answerTime is how long a server may take for a statement.
+	answerTime = 30 * time.Second
+)
+
+// A dialect has the SQL in which the databases differ.
+type dialect struct {
+	// create makes the table %[1]s.
+	create string
+	quote  string
+	now    string
+	// unlessThere ends an insert that does nothing if its key exists.
+	unlessThere string
+	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.
+	deleteRows, byKey string
+	// micros returns the expression for the microseconds of a time since 1970.
+	micros  func(time string) string
+	literal func(text string) string
+	// findWriters returns a statement that lists the open transactions which have written to a table. Each row has a time before the
+	// statement, and a name or null. If the statement gives no row, the next statement sees the rows of these transactions.
+	findWriters func(table string) string
+}
+
+var tableName = regexp.MustCompile(`^([\w-]{1,63}\.)?[\w-]{1,63}$`)
+
+func (d *dialect) quoteTable(name string) (string, error) {
+	if !tableName.MatchString(name) {
+		return "", fmt.Errorf("%.80q is no name of a table: write %s, or SCHEMA.%[2]s", name, DefaultTable)
+	}
+	return d.quote + strings.ReplaceAll(name, ".", d.quote+"."+d.quote) + d.quote, nil
+}
+
+var dialects = map[string]*dialect{"postgres": &postgresSQL, "postgresql": &postgresSQL, "mysql": &mySQL, "mysql2": &mySQL, "mariadb": &mySQL}
+
+// SQL returns the statement that creates the table in a kind of database.
+func SQL(kind, table string) (string, error) {
+	d := dialects[kind]
+	if d == nil {
+		return "", fmt.Errorf("there is no outbox for %q: use postgres, mysql or mariadb", kind)
+	}
+	quoted, err := d.quoteTable(table)
+	if err != nil {
+		return "", err
+	}
+	const rights = "-- A service needs INSERT on this table. spex ingest needs SELECT, INSERT, UPDATE and DELETE.\n"
+	return rights + fmt.Sprintf(d.create, quoted), nil
+}
+
+// A Table says where an outbox is.
+type Table struct {
+	*dialect
+	name, quoted, database string
+	connect                func(context.Context) (connection, error)
+}
+
+// NewTable checks the name of a table and a connection string. No error quotes the string.
+func NewTable(name, url string) (t Table, err error) {
+	scheme, _, _ := strings.Cut(url, "://")
+	switch {
+	case url == "":
+		err = fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE or %s", URLVariable, mysqlExample)
+	case strings.Contains(name, "://"):
+		err = fmt.Errorf("give the name of the table, such as %s, and put the connection string into %s", DefaultTable, URLVariable)
+	case dialects[scheme] == &mySQL:
+		t, err = mysqlTable(url)
+	default:
+		t, err = postgresTable(url)
+	}
+	if err != nil {
+		return Table{}, err
+	}
+	t.name = name
+	t.quoted, err = t.quoteTable(name)
+	return t, err
+}
+
+// A connection runs each statement as a transaction that reads committed rows. Values come as text, and null as "".
+type connection interface {
+	run(ctx context.Context, statement string) ([][]string, error)
+	close()
+}
+
+// A mistake is an error that only a person can resolve.
+type mistake struct {
+	error
+	advice string
+}
+
+func (m mistake) Error() string { return m.error.Error() + ": " + m.advice }
+func (m mistake) Unwrap() error { return m.error }
+
+// The advice of mistakes.
+const (
+	correctURL  = "correct " + URLVariable
+	createTable = "create the table as 'spex outbox sql' prints it"
+	grantRights = "the relay needs SELECT, INSERT, UPDATE and DELETE on the table"
+)
+
+// A session connects when it has to, and again after each failure. It is for one goroutine at a time.
+type session struct {
+	Table
+	conn connection
+}
+
+func (t Table) session() *session { return &session{Table: t} }
+
+// run runs a statement. Each text among the arguments must be SQL, such as the result of literal.
+func (s *session) run(ctx context.Context, format string, args ...any) ([][]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	if s.conn == nil {
+		conn, err := s.connect(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("connect to the database: %w", err)
+		}
+		s.conn = conn
+	}
+	rows, err := s.conn.run(ctx, fmt.Sprintf(format, args...))
+	if err != nil {
+		s.close()
+		return nil, fmt.Errorf("the table %s: %w", s.name, err)
+	}
+	return rows, nil
+}
+
+func (s *session) close() {
+	if s.conn != nil {
+		s.conn.close()
+		s.conn = nil
+	}
+}
+
+// checkRights tries each kind of statement, on no row.
+func (s *session) checkRights(ctx context.Context) error {
+	for _, statement := range []string{
+		"select n, id, created_at, left(step, 1), refused from %[1]s where false",
+		"insert into %[1]s (step) select step from %[1]s where false",
+		"update %[1]s set refused = null where false",
+		"delete from %[1]s where false",
+	} {
+		if _, err := s.run(ctx, statement, s.quoted); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// numberOf returns 0 for null.
+func numberOf(text string) int64 {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
+}
+
+// timeOf reads the result of dialect.micros. It returns the zero time for one that no step can have.
+func timeOf(micros string) time.Time {
+	n := numberOf(micros)
+	if n <= 0 || n > math.MaxInt64/1000 {
+		return time.Time{}
+	}
+	return time.UnixMicro(n)
+}
+
+// texts copies the values of a row out of the memory of a driver.
+func texts[Bytes ~[]byte](values []Bytes) []string {
+	row := make([]string, len(values))
+	for i, value := range values {
+		row[i] = string(value)
+	}
+	return row
+}

@@ -1,0 +1,216 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/protocol"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// listSpecsEvery is how often a run looks for new specifications.
+	listSpecsEvery = 5 * time.Second
+	// maxHolds keeps the held steps of an unknown instance well below the limit of Spex, at which a batch would wait.
+	maxHolds = 32
+	// maxUnknown bounds readySteps.holds.
+	maxUnknown = 100_000
+)
+
+const (
+	noteDroppedFields = "steps are sent without their unusable fields, and rules that read these fields are unchecked"
+	noteEmptied       = "gap: the outbox was emptied or replaced, so rows that waited in it are lost. If two outboxes have this name, give one an --outbox-name"
+	noteNotHere       = "gap: Spex may lack rows that have left the outbox, since Spex was restored, or they went to another cluster or namespace"
+)
+
+// Relaying is what a Pipeline needs of a *client.Client for a source that has steps.
+type Relaying interface {
+	ListSpecifications(context.Context) (*spexv1.ListSpecificationsResponse, error)
+	MarkMissing(context.Context, []*spexv1.MissingStep) error
+}
+
+// SpecsOf returns the specifications that a mapping names, or else all that the token may read in the namespace.
+func SpecsOf(ctx context.Context, cluster Relaying, m *mapping.Mapping) ([]string, error) {
+	names := m.Specs()
+	if len(names) > 0 {
+		return names, nil
+	}
+	resp, err := cluster.ListSpecifications(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range resp.GetSpecifications() {
+		names = append(names, s.GetName())
+	}
+	if len(names) == 0 {
+		return nil, errors.New("the namespace has no specification: see --namespace, or apply one with 'spex spec apply FILE'")
+	}
+	return names, nil
+}
+
+// readySteps is what a run keeps for a source that has steps. It is safe for concurrent use.
+type readySteps struct {
+	p *Pipeline
+
+	mu sync.Mutex // guards the fields below
+	// specs has the specifications that the steps may be of.
+	specs []string
+	// holds counts the steps of each unknown instance that Spex was asked to hold.
+	holds map[string]int
+}
+
+// specNames returns the specifications whose deadlines wait for the source.
+func (p *Pipeline) specNames() []string {
+	if p.ready == nil {
+		return p.Mapping.Specs()
+	}
+	p.ready.mu.Lock()
+	defer p.ready.mu.Unlock()
+	return p.ready.specs
+}
+
+// start returns nil if the cluster can take the steps. Below its level, a step that is kept aside would accuse its instance.
+func (r *readySteps) start(ctx context.Context) error {
+	v, err := r.p.Cluster.Version(ctx)
+	if err != nil {
+		return err
+	}
+	if v.GetClusterFeatureLevel() < feature.MissingSteps {
+		return fmt.Errorf("an outbox needs feature level %d: see 'spex cluster upgrade'", feature.MissingSteps)
+	}
+	return r.findSpecs(ctx)
+}
+
+func (r *readySteps) findSpecs(ctx context.Context) error {
+	names, err := SpecsOf(ctx, r.p.Relaying, r.p.Mapping)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.specs = names
+	return nil
+}
+
+func (r *readySteps) watchSpecs(ctx context.Context) {
+	for signal.Sleep(ctx, listSpecsEvery) == nil {
+		_ = r.findSpecs(ctx) // the lanes report outages
+	}
+}
+
+// sortOut is the end of Pipeline.attempt. A step that Spex refuses is kept aside, and its instance is marked before a later step is sent.
+func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv1.TransitionResult, gaveUp error) (open []item, wait error) {
+	open = batch[:0]
+	var missing []*spexv1.TransitionRequest
+	failed, begins := map[string]bool{}, map[string]bool{}
+	for i, result := range results {
+		if result.GetResponse() != nil {
+			continue
+		}
+		it, err := batch[i], client.ResultError(result)
+		id := it.step.Id
+		if protocol.MayBegin(it.step) {
+			begins[id] = true
+		}
+		// A step has the error of the step before it, unless it is the first to fail. These two would be its own errors too.
+		unknown := errors.Is(err, client.ErrInstanceNotFound) && !begins[id]
+		crowded := errors.Is(err, client.ErrHeldLimit) && len(it.step.After) > 0
+		switch {
+		case unknown && r.hold(it.step):
+			open = append(open, it)
+		case unknown, crowded, !failed[id] && r.isFinal(err):
+			r.p.refused(it, err)
+			it.ready.Refusal = messageOf(err)
+			missing = append(missing, it.step)
+		case failed[id]:
+			open = append(open, it)
+		default:
+			open, wait = append(open, it), cmp.Or(gaveUp, err)
+		}
+		failed[id] = true
+	}
+	if err := r.markMissing(ctx, missing); err != nil {
+		r.p.fail(err)
+	}
+	return open, wait
+}
+
+// hold asks Spex to hold a step of an unknown instance, since another service may still send the beginning. It reports whether it did.
+func (r *readySteps) hold(step *spexv1.TransitionRequest) bool {
+	if step.ExpectedSeq != 0 || slices.Contains(step.After, client.Begin) || r.countHolds(step.Id, 1) > maxHolds {
+		return false
+	}
+	step.After = append(step.After, client.Begin)
+	return true
+}
+
+func (r *readySteps) countHolds(id string, n int) (total int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.holds) == maxUnknown {
+		clear(r.holds)
+	}
+	r.holds[id] += n
+	return r.holds[id]
+}
+
+// refusalsOfReadySteps are the errors that a mapping waits out or cannot get. They are about one ready step, which must hold up no other.
+var refusalsOfReadySteps = []error{
+	client.ErrSpecificationNotFound, client.ErrImplModelNotFound, client.ErrSequenceMismatch, client.ErrOutcomeUnknown,
+}
+
+// isFinal reports whether a step is kept aside for an error.
+func (r *readySteps) isFinal(err error) bool {
+	if errors.Is(err, client.ErrPermissionDenied) { // a token that may write nothing is no fault of the step
+		return r.p.mark.isTaken()
+	}
+	return isAny(err, refusals) || isAny(err, refusalsOfReadySteps)
+}
+
+// markMissing tells Spex of steps that are kept aside.
+func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.TransitionRequest) error {
+	if len(steps) == 0 || r.p.Look != nil {
+		return nil
+	}
+	var names []*spexv1.MissingStep
+	for _, step := range steps {
+		name := &spexv1.MissingStep{Id: step.Id, Action: step.Action, RequestId: step.RequestId, EventTime: step.EventTime}
+		if step.Begins {
+			name.Action = client.Begin
+			r.countHolds(step.Id, maxHolds) // a hold would end before the repair, so the later steps are kept aside too
+		}
+		names = append(names, name)
+	}
+	return memory{r.p}.persist(ctx, func(ctx context.Context) error { return r.p.Relaying.MarkMissing(ctx, names) })
+}
+
+// receiver is the source.Receiver of a Pipeline.
+type receiver struct{ sink }
+
+// Missing implements source.Receiver.
+func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error {
+	return p.ready.markMissing(ctx, steps)
+}
+
+// Resume implements source.Receiver.
+func (p receiver) Resume(ctx context.Context, earlier string, ranBefore bool) error {
+	ranBefore = ranBefore || p.mark.found.GetEarlierUntil() != nil
+	wentBack := p.destination.wentBack() != 0 && p.destination.Since(earlier) == source.Behind
+	switch {
+	case earlier == "" && ranBefore:
+		p.noteGap(noteEmptied)
+	case earlier != "" && (ranBefore || wentBack):
+		p.noteGap(noteNotHere)
+	}
+	return p.mark.tellGaps(ctx)
+}

@@ -1,0 +1,26 @@
+package source
+
+import (
+	"context"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Ready is a step as its service wrote it. It has no position, so its request id makes it count once.
+type Ready struct {
+	Step *spexv1.TransitionRequest
+	// Dropped names the unusable fields that Step has lost.
+	Dropped []string
+	// Refusal says why Spex has refused the step for good. The sink sets it before it calls the mark that covers the record.
+	Refusal string
+}
+
+// A Receiver is the Sink of a source that has steps. Its own methods wait out outages, and may be called concurrently with all others.
+type Receiver interface {
+	Sink
+	// Missing takes what can be read of malformed steps. It returns when Spex has marked their instances.
+	Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error
+	// Resume says that the source has kept the name of another Destination, or none. It returns when Spex knows of the gap, if
+	// there is one. ranBefore is set if the source knows that it once had the present name.
+	Resume(ctx context.Context, earlier string, ranBefore bool) error
+}
