@@ -19,11 +19,15 @@ import (
 
 const mysqlExample = "mysql://USER:PASSWORD@HOST:3306/DATABASE"
 
+// Only sysdate tells apart the rows of one statement, and dates the row of a trigger after its locks. It has the zone of the session, so
+// created_at adds the age of the statement, without the half hours of a change to or from summer time.
 var mySQL = dialect{
 	create: `CREATE TABLE %s (
   n          bigint NOT NULL AUTO_INCREMENT PRIMARY KEY,
   id         varchar(36) NOT NULL DEFAULT (uuid()),
-  created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)),
+  -- The time of this row in UTC, not that of its statement.
+  created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6) + INTERVAL
+               mod(timestampdiff(MICROSECOND, now(6), sysdate(6)) + 3600000000, 1800000000) MICROSECOND),
   step       longtext,
   refused    text
 ) ENGINE = InnoDB, CHARACTER SET utf8mb4, COLLATE utf8mb4_bin;

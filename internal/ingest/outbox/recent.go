@@ -1,6 +1,10 @@
 package outbox
 
-import "time"
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+)
 
 // generation is how many instances are remembered at least. It covers the rows that are read and not removed.
 const generation = 2 * maxPages * pageRows
@@ -21,28 +25,27 @@ type recentInstance struct {
 
 // note takes the page with a number, once so many pages are removed. It returns the most rows that an instance may now have on their way.
 //
-// It also makes the order of each instance's rows follow their numbers. The times alone would not do: MySQL gives all rows of a statement
-// or its triggers the time at which the statement began, and a clock may go back.
+// It also dates no row before the last row of its instance, since a clock may go back.
 func (r *recentInstances) note(page []row, number, removed int64) (busiest int) {
 	if r.young == nil || len(r.young) >= generation {
 		r.young, r.old = map[string]recentInstance{}, r.young
 	}
 	for i := range page {
 		w := &page[i]
-		if w.malformed != nil {
+		if w.Step == nil {
 			continue
 		}
 		in, known := r.young[w.Step.Id]
 		if !known {
 			in = r.old[w.Step.Id]
 		}
-		if !w.order.IsZero() {
-			if w.n > in.n && !w.order.After(in.order) {
-				w.order = in.order.Add(time.Microsecond)
-			}
-			if w.order.After(in.order) { // a repaired row keeps its earlier place
-				in.n, in.order = w.n, w.order
-			}
+		switch {
+		case w.order.IsZero():
+		case !w.order.Before(in.order):
+			in.n, in.order = w.n, w.order
+		case w.n > in.n: // a repaired row keeps its earlier place
+			in.n, in.order = w.n, in.order.Add(time.Microsecond)
+			w.order, w.Step.EventTime = in.order, timestamppb.New(in.order)
 		}
 		if in.page <= removed {
 			in.unremoved = 0

@@ -79,8 +79,6 @@ func (w *row) parse(text, namespace string) error {
 		return fmt.Errorf("the step is for the namespace %.64q, and the relay for %q: give each namespace a table of its own", step.Namespace, namespace)
 	case step.Position != nil || step.Reading != nil:
 		return errors.New("the step has position or reading: leave them out, since the outbox keeps the order")
-	case step.EventTime == nil && step.Version == nil:
-		w.order = w.created
 	}
 	step.Meta, meta = fields.FitMeta(step.Meta, meta...)
 	w.Step, w.Dropped = step, append(fields.Fit(step, data...), meta...)
@@ -90,6 +88,9 @@ func (w *row) parse(text, namespace string) error {
 
 // complete adds to the step what the table supplies.
 func (w *row) complete() {
+	if w.Step.EventTime == nil && w.Step.Version == nil {
+		w.order = w.created
+	}
 	if w.Step.EventTime == nil {
 		w.Step.EventTime = timestamppb.New(w.created)
 	}

@@ -1,0 +1,48 @@
+package view
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// laggingOutboxes is a cluster whose outboxes are always behind by so much.
+type laggingOutboxes []time.Duration
+
+func (lags laggingOutboxes) FindDeviations(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	resp := &spexv1.ListDeviationsResponse{BlindSpots: []*spexv1.BlindSpot{{Kind: triage.Unsettled}}}
+	for _, lag := range lags {
+		spot := &spexv1.BlindSpot{Kind: triage.Unsettled, Source: "outbox.shop", Since: timestamppb.New(time.Now().Add(-lag)), LastTime: timestamppb.Now()}
+		resp.BlindSpots = append(resp.BlindSpots, spot)
+	}
+	return resp, nil
+}
+
+func TestAGateWaitsForTheSlowestOutbox(t *testing.T) {
+	for _, tt := range []struct {
+		lags  laggingOutboxes
+		waits time.Duration
+		fails bool
+	}{
+		{nil, 0, false},
+		{laggingOutboxes{time.Minute, time.Second}, time.Minute, false},
+		{laggingOutboxes{time.Hour}, settle.Longest, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := AwaitOutboxes(t.Context(), &cli.App{Stderr: io.Discard}, tt.lags, "", func() {})
+			if time.Since(began) != tt.waits || (err != nil) != tt.fails {
+				t.Errorf("behind by %v: %v after %v", tt.lags, err, time.Since(began))
+			}
+		})
+	}
+}

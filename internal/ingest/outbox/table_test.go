@@ -1,0 +1,40 @@
+package outbox
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestNoErrorQuotesAPassword(t *testing.T) {
+	for _, tt := range []struct{ table, url, says string }{
+		{DefaultTable, "", "is empty"},
+		{DefaultTable, "mysql://u:1/secret@host/shop", "%2F"},
+		{DefaultTable, "mysql://u:secret#1@host/shop", "%23"},
+		{DefaultTable, "mysql://u:secret@host", "DATABASE"},
+		{DefaultTable, "mysql://u:secret@host/shop?sslaccept=strict", "ssl-mode and ssl-ca"},
+		{DefaultTable, "mysql://u:secret@host/shop?ssl-mode=secret", "VERIFY_IDENTITY"},
+		{DefaultTable, "mysql://u:secret@host/shop?ssl-mode=REQUIRED&ssl-ca=ca.pem", "needs ssl-mode"},
+		{DefaultTable, "mysql://u:secret@host/shop?ssl-ca=/secret", "no readable file"},
+		{DefaultTable, "postgres://u:1/secret@host/shop", "%2F"},
+		{"postgres://u:secret@host/shop", "postgres://host/shop", "name of the table"},
+		{`a"; drop table orders`, "postgres://host/shop", "no name of a table"},
+	} {
+		_, err := NewTable(tt.table, tt.url)
+		if err == nil || !strings.Contains(err.Error(), tt.says) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s at %s: %v", tt.table, tt.url, err)
+		}
+	}
+}
+
+func TestOutboxesHaveNamesOfTheirOwn(t *testing.T) {
+	for _, tt := range []struct{ table, url, name, want string }{
+		{DefaultTable, "postgres://host/shop?pgbouncer=true", "", "outbox.shop"},
+		{"billing.steps", "mariadb://u:p%40@host/shop?pool=5", "", "outbox.shop.billing.steps"},
+		{DefaultTable, "mysql://host/shop", "eu", "outbox.eu"},
+	} {
+		table, err := NewTable(tt.table, tt.url)
+		if got := (Config{Table: table, Name: tt.name}).SourceName(); err != nil || got != tt.want {
+			t.Errorf("%s at %s is called %q: %v", tt.table, tt.url, got, err)
+		}
+	}
+}
