@@ -111,6 +111,7 @@ func (r laterReading) dateDeadlines(now int64, level uint32) (changed bool) {
 		Gap: p.gapBetween(p.definition.GetInitialState(), in.state).mayHave, Ahead: p.ahead(in.state).mayHave,
 		Unseen: &rules.Unseen{Graph: p.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.past},
 	}
+	st.HeedsLeftOut = level >= feature.LeftOut
 	st.Unseen.LeavesOpen = level >= feature.LeftOpen
 	if taken, stayed := r.sinceAdoption(); stayed {
 		changed = p.ruleSet.CompleteAdoption(in.rules, st, taken)

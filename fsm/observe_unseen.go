@@ -200,6 +200,7 @@ func (s *judge) resolveDoubts(p *specState, key Key, in *instance, part *statev1
 		Gap: gap{}.mayHave, Ahead: p.ahead(in.state).mayHave,
 		Unseen: &rules.Unseen{Graph: p.graph(), Heard: s.entry.now, Entered: move.entered(), Past: part, Keys: in.rows.Record.GetKeys()},
 	}
+	st.HeedsLeftOut = s.entry.level >= feature.LeftOut
 	st.Unseen.LeavesOpen = s.entry.level >= feature.LeftOpen
 	st.Unseen.Missed = !in.rows.Record.GetGap()
 	s.takeResult(p, key, in, p.ruleSet.Resolve(in.rules, &st))

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
@@ -117,7 +118,8 @@ func (w *swapSearch) meetDeadline(list []int, f noted) []int {
 	place := w.firstFault(list, []fault{f.fault}, 0)
 	for to, i := range slices.Backward(list[:place]) {
 		st := w.draft.history.at(w.steps[i].Seq)
-		if !w.p.ruleSet.Meets(&rules.Step{Action: st.t.Action, Data: st.data, Meta: w.draft.meta}, f.Finding) {
+		meeting := rules.Step{Action: st.t.Action, Data: st.data, Meta: w.draft.meta, HeedsLeftOut: w.judge.entry.level >= feature.LeftOut}
+		if !w.p.ruleSet.Meets(&meeting, f.Finding) {
 			continue
 		}
 		moved := timeline.Swappable(w.maySwap).Pull(list, place, to)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -40,7 +41,7 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 		return s.noteTwin(rec, p, c, req, seq), true
 	}
 	draft := *in
-	draft.history.set(seq, joined(in.history.at(seq), &next, in.seq))
+	draft.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
 	v := s.revise(rec, p, &draft, seq)
 	if v == nil || v.refused != nil {
 		return s.noteTwin(rec, p, c, req, seq), true
@@ -65,7 +66,7 @@ func (s *Shard) noteTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	st.flags |= toldTwice | mixed
 	checked := c.GetAction() == "" || c.GetAction() == st.t.Action
 	if st.kind == stepAdopted { // the data is for the step that a beginning makes of the adoption
-		st.data, checked = withFields(st.data, req.data), len(p.waysOf(c.GetAction(), st.t.To)) > 0
+		st.data, checked = s.withFields(st.data, req.data), len(p.waysOf(c.GetAction(), st.t.To)) > 0
 	}
 	rec.live.history.set(seq, st)
 	s.put(rec)
@@ -114,7 +115,7 @@ func (p *specState) sameEvent(record, reported *step) bool {
 }
 
 // joined returns the one step for a stored step and its new twin. seq is that of their instance.
-func joined(stored, next *step, seq uint64) step {
+func (s *judge) joined(stored, next *step, seq uint64) step {
 	record, reported := stored, next
 	if next.is(ofSource) {
 		record, reported = next, stored
@@ -122,7 +123,7 @@ func joined(stored, next *step, seq uint64) step {
 	r, t := record.asked(), reported.asked()
 	st := *stored
 	st.t, st.kind = &model.Transition{From: cmp.Or(r.From, t.From), Action: t.Action, To: cmp.Or(r.To, t.To)}, stepReported
-	st.eventTime, st.data = cmp.Or(record.eventTime, reported.eventTime), withFields(record.data, reported.data)
+	st.eventTime, st.data = cmp.Or(record.eventTime, reported.eventTime), s.withFields(record.data, reported.data)
 	st.stamp = reported.stamp.Or(record.stamp)
 	st.source, st.database = record.source, record.database
 	st.flags = stored.flags&arrivedLate | record.flags&hasVersion | movable | ofSource | mixed | toldTwice
@@ -139,7 +140,7 @@ func joined(stored, next *step, seq uint64) step {
 }
 
 // withFields returns data with those fields of more that it lacks.
-func withFields(data, more rules.Data) rules.Data {
+func (s *judge) withFields(data, more rules.Data) rules.Data {
 	if more == "" || data == "" {
 		return data + more
 	}
@@ -147,7 +148,10 @@ func withFields(data, more rules.Data) rules.Data {
 	for name, text := range data.All() {
 		fields[name] = text
 	}
-	return rules.DataOf(fields)
+	if s.entry.level < feature.LeftOut {
+		return rules.DataOf(fields)
+	}
+	return rules.DataOf(fields).WithLeftOut(more)
 }
 
 // observeBeginning is for a record that says or implies that it begins an instance which exists. If the record also has a step, done is false.
@@ -209,14 +213,14 @@ func (s *judge) beginAgain(rec *record, p *specState, begin step, meta rules.Dat
 			draft.addUnjudged(first, draft.history.len()+1)
 		}
 	case first.passable() && !first.is(toldTwice) && first.is(ofSource) != begin.is(ofSource) && first.t.To == begin.t.To && max(apart, -apart) <= tolerance:
-		first.data = withFields(first.data, begin.data)
+		first.data = s.withFields(first.data, begin.data)
 		first.stamp = first.stamp.Or(begin.stamp)
 		first.flags |= toldTwice | mixed
 		draft.history.set(1, first)
 	default:
 		return nil
 	}
-	draft.meta = withFields(meta, in.meta)
+	draft.meta = s.withFields(meta, in.meta)
 	if v := s.revise(rec, p, &draft, 1); v != nil && v.refused == nil {
 		return v
 	}

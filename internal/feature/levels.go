@@ -195,6 +195,8 @@ const (
 	LeftOpen = 11
 	// Processes: a step keeps the process that took it, and the version of its row.
 	Processes = 11
+	// LeftOut: a field that its sender has left out is unknown to rules, and not absent.
+	LeftOut = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

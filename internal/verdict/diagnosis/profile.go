@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/leftout"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/triage"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -117,7 +118,9 @@ func shortened(fields map[string]string) map[string]string {
 	short := make(map[string]string, len(fields))
 	for name, value := range fields {
 		short[name] = value
-		if len(value) > maxValue {
+		if name == leftout.Key {
+			short[name] = leftout.List(leftout.Names(value))
+		} else if len(value) > maxValue {
 			short[name] = provenance.Clean(value, maxValue) + "…"
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/spexio/spex/internal/verdict/leftout"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -44,9 +45,10 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 	}
 	switch a.kind {
 	case kindMeta:
-		return p.Meta[a.field], true
+		return a.among(p.Meta)
 	case kindData:
-		return p.Data[a.field], p.Action != ""
+		value, known = a.among(p.Data)
+		return value, known && p.Action != ""
 	case kindService:
 		value = p.Sender.GetService()
 	case kindRelease:
@@ -62,6 +64,12 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 	return value, value != ""
 }
 
+// among returns the value of the attribute in data or metadata. A field that its sender has left out is not known to be absent.
+func (a attribute) among(fields map[string]string) (value string, known bool) {
+	value, present := fields[a.field]
+	return value, present || !leftout.Covers(fields[leftout.Key], a.field)
+}
+
 // attributesOf returns the attributes of some profiles. Of two that explain the same, the earlier one says more.
 func attributesOf(profiles []*peerv1.Profile) []attribute {
 	list := []attribute{{kind: kindService}, {kind: kindRelease}, {kind: kindReplica}}
@@ -72,6 +80,7 @@ func attributesOf(profiles []*peerv1.Profile) []attribute {
 				counts[name]++
 			}
 		}
+		delete(counts, leftout.Key)
 		names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
 		for _, name := range names[:min(len(names), maxFields)] {
 			list = append(list, attribute{kind: kind, field: name})

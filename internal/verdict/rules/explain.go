@@ -151,6 +151,9 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	}
 	switch f.Reason {
 	case missing:
+		if f.Text != "" { // leftout.Key, unless it is erased
+			return fmt.Sprintf("%s has no %q, and its sender has left out fields that were malformed or over a limit. Send fewer or shorter fields, in UTF-8.", place, f.Field)
+		}
 		return fmt.Sprintf("%s has no %q.", place, f.Field)
 	case malformed:
 		return fmt.Sprintf("%q of %s is %q.%s", f.Field, place, f.Text, howToWrite[form])
@@ -224,7 +227,7 @@ func (p *program) withValues(values []string) (text string, ok bool) {
 func literals(t typesv1.DataType, values []string) string {
 	values = slices.Clone(values)
 	for i, v := range values {
-		if t == typesv1.DataType_DATA_TYPE_TEXT && v != unknownOperand {
+		if t == typesv1.DataType_DATA_TYPE_TEXT && v != unknownOperand && v != leftOutOperand {
 			values[i] = strconv.Quote(v)
 		}
 	}

@@ -57,6 +57,7 @@ func (c *check) meetAlongside() {
 		return
 	}
 	for _, other := range c.Alongside() {
+		other.HeedsLeftOut = c.HeedsLeftOut
 		for _, u := range c.set.byAction[other.Action] {
 			if !u.closes || u.triggers {
 				continue

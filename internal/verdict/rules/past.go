@@ -28,6 +28,8 @@ type Told struct {
 	Ever func(action string) bool
 	// Mends is set from feature.Proof on: a rule is no longer unchecked once it was checked for all its rows.
 	Mends bool
+	// HeedsLeftOut is that of Step.
+	HeedsLeftOut bool
 	// ChecksFinal is set from feature.FinalAction on. State is the state of the instance, for that check.
 	ChecksFinal bool
 	State       string
@@ -41,7 +43,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	if !slices.ContainsFunc(s.rules, func(r *rule) bool { return len(r.totals) > 0 }) {
 		return Result{State: state}
 	}
-	c := s.begin(state, &Step{Meta: part.Meta, ofPast: true})
+	c := s.begin(state, &Step{Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, ofPast: true})
 	if c.state.Partial == nil {
 		c.state.Partial = &statev1.PartialTotals{}
 	}

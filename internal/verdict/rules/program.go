@@ -145,7 +145,7 @@ func (in *instruction) unary(v value) value {
 	switch {
 	case in.Op == "has" && (v.unknown == nil || v.unknown.reason == malformed):
 		return truth(true)
-	case in.Op == "has" && (v.unknown.reason == missing || v.unknown.reason == noStep):
+	case in.Op == "has" && (v.absent() || v.unknown.reason == noStep):
 		return truth(false)
 	case v.unknown != nil:
 		return v.unbounded()
@@ -194,9 +194,12 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 		if in.operands > 0 || in.Op == "const" {
 			continue
 		}
-		if v := in.operand(st, totals); v.unknown != nil {
+		switch v := in.operand(st, totals); {
+		case v.isLeftOut():
+			list = append(list, leftOutOperand)
+		case v.unknown != nil:
 			list = append(list, unknownOperand)
-		} else {
+		default:
 			list = append(list, shortened(v.format(in.Type)))
 		}
 	}
@@ -222,6 +225,8 @@ func falseFor(code []instruction, values []string, known func(*typesv1.Instructi
 		switch {
 		case values[0] == unknownOperand:
 			v = value{unknown: &cause{reason: missing}}
+		case values[0] == leftOutOperand:
+			v = leftOutValue(in.Field, 0)
 		case len(values[0]) >= maxQuoted && strings.HasSuffix(values[0], "…"):
 			v = value{unknown: &cause{reason: unseen}}
 		case !valid:

@@ -136,6 +136,8 @@ type Step struct {
 	Maybe []string
 	// NamesMissingKey is set from feature.Proof on: a step with Maybe that lacks a key is unchecked, as one with a known action is.
 	NamesMissingKey bool
+	// HeedsLeftOut is set from feature.LeftOut on.
+	HeedsLeftOut bool
 	// ByEvents is set from feature.EventTime on. Sourced is set for a step of a source, which says by itself how far time has come.
 	// WentLive is set if the instance had an event clock until this step.
 	ByEvents, Sourced, WentLive bool
@@ -160,16 +162,18 @@ func (st *Step) timeValue() value {
 }
 
 func (st *Step) data(field string, t typesv1.DataType) value {
-	text, ok := st.Data.get(field)
-	return read(field, text, ok, t, st.Seq)
+	return st.read(st.Data, field, t, st.Seq)
 }
 
 func (st *Step) meta(field string, t typesv1.DataType) value {
-	text, ok := st.Meta.get(field)
-	return read(field, text, ok, t, 1)
+	return st.read(st.Meta, field, t, 1)
 }
 
-func read(field, text string, present bool, t typesv1.DataType, seq uint64) value {
+func (st *Step) read(from Data, field string, t typesv1.DataType, seq uint64) value {
+	text, present := from.get(field)
+	if !present && st.HeedsLeftOut && from.leavesOut(field) {
+		return leftOutValue(field, seq)
+	}
 	if !present {
 		return value{unknown: &cause{reason: missing, field: field, seq: seq}}
 	}

@@ -45,7 +45,9 @@ func truth(b bool) value {
 	return value{}
 }
 
-func (v value) absent() bool { return v.unknown != nil && v.unknown.reason == missing }
+func (v value) absent() bool {
+	return v.unknown != nil && v.unknown.reason == missing && !v.isLeftOut()
+}
 
 func (v value) plus(w value) value {
 	if why := cmp.Or(v.unknown, w.unknown); why != nil {
