@@ -119,6 +119,10 @@ type AsyncStats struct {
 	WaitingFor string
 	// NotBegun is how many instances have a step that waits for their beginning; see Async.BeginWait.
 	NotBegun int
+	// DroppedFields counts the unusable fields that the client has left out of queued calls; see Client.InitAsync.
+	DroppedFields uint64
+	// UnreadableFiles is how many files of waiting calls in Async.Dir the client could not read at its start. It keeps them.
+	UnreadableFiles int
 }
 
 // AsyncStats returns the counters of InitAsync and TransitionAsync.
@@ -135,6 +139,11 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // A call fails only if it is wrong itself, or names something that does not exist. It waits, for however long, during an
 // outage and for what an operator can mend: a token, a certificate, a lack of room, a cluster that is not restored yet.
 // A step waits for the beginning of its instance for Async.BeginWait.
+//
+// An unusable field costs only that field. The client leaves out the fields of data and metadata that are malformed, and then the largest
+// until the rest is within the limits. From feature level 11 on, rules that read them are unchecked. It also leaves out times and causes
+// that a server would refuse. It counts each loss in AsyncStats.DroppedFields, and logs one a minute. An unusable request id is
+// replaced by its hash, also in WithAfter.
 //
 // When Async.Buffer calls already wait for an answer, InitAsync waits for room until ctx ends. But
 // when the buffer is full and no server takes calls, InitAsync returns ErrFull at once. The client then

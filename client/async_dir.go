@@ -26,9 +26,13 @@ func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) erro
 	if err != nil {
 		return err
 	}
+	for _, why := range s.Unreadable() {
+		q.alarm.Error("spex: a file of waiting steps cannot be read, and is skipped; make it readable and restart the program to send its steps", "error", why)
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.spool = s
+	q.count.UnreadableFiles = len(s.Unreadable())
 	q.refused = &refusedFile{dir: q.opts.Dir, max: q.opts.MaxRefusedBytes, logger: q.alarm, turn: make(chan struct{}, 1)}
 	var first []*asyncChain
 	continues := false

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/sys/signal"
@@ -125,12 +127,16 @@ func (d *droppedCalls) tellAll(ctx context.Context) {
 
 // tell sends the calls that were dropped by a time. They stay if the cluster cannot be reached.
 func (d *droppedCalls) tell(ctx context.Context, by time.Time) {
-	for d.any.Load() {
-		names, dropped := d.next(by)
+	for most := MaxBatch; d.any.Load(); {
+		names, dropped := d.next(by, most)
 		if len(names) == 0 {
 			return
 		}
 		err := d.client.sendDropped(ctx, dropped)
+		if len(names) > 1 && mayBeTooLarge(err) {
+			most = len(names) / 2
+			continue
+		}
 		if err != nil && needsRetry(err) && fromRPC(err).Reason != typesv1.Reason_REASON_FEATURE_LEVEL {
 			return
 		}
@@ -142,14 +148,19 @@ func (d *droppedCalls) tell(ctx context.Context, by time.Time) {
 	}
 }
 
+// mayBeTooLarge reports whether a proxy may have refused a request for its size. gRPC turns the HTTP status 413 into Unknown.
+func mayBeTooLarge(err error) bool {
+	return errors.Is(err, ErrLimitExceeded) || err != nil && fromRPC(err).Code == codes.Unknown
+}
+
 // next returns a batch of the calls that were dropped by a time. From then on they count, even if the program repeats them.
-func (d *droppedCalls) next(by time.Time) (names []callName, dropped *spexv1.DroppedSteps) {
+func (d *droppedCalls) next(by time.Time, most int) (names []callName, dropped *spexv1.DroppedSteps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.any.Store(len(d.calls) > 0)
 	dropped = &spexv1.DroppedSteps{Namespace: d.client.opts.Namespace, Run: d.run}
 	for name, one := range d.calls {
-		if len(names) == MaxBatch {
+		if len(names) == most {
 			break
 		}
 		if one.at.After(by) {

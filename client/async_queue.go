@@ -62,6 +62,8 @@ type asyncQueue struct {
 	left    int    // queued calls that have no answer
 	flushes []*flush
 	count   AsyncStats
+	// warnedOfFields is the time of the last warning about dropped fields.
+	warnedOfFields time.Time
 	// unheard has the calls that were not queued and that the Handler has yet to receive. telling
 	// is set while a goroutine passes these calls to the Handler.
 	unheard []notTaken
@@ -121,8 +123,12 @@ func newAsyncQueue(ctx context.Context, opts Async, handler Handler, backend asy
 // add queues a call. If the buffer is full, add waits for room until ctx ends, unless no server
 // answers. It never waits for the disk.
 func (q *asyncQueue) add(ctx context.Context, sc stepCall) error {
+	droppedFields := sc.fit()
+	if slices.Contains(droppedFields, "event_time") {
+		WithEventTime(time.Now()).applyStep(&sc)
+	}
 	chainOf(ctx).linkStep(sc.step)
-	chain, err := q.take(ctx, sc)
+	chain, err := q.take(ctx, sc, droppedFields)
 	if chain != nil {
 		q.work(chain, false)
 	}
@@ -130,7 +136,7 @@ func (q *asyncQueue) add(ctx context.Context, sc stepCall) error {
 }
 
 // take does the work of add, and returns what putLocked does.
-func (q *asyncQueue) take(ctx context.Context, sc stepCall) (_ *asyncChain, err error) {
+func (q *asyncQueue) take(ctx context.Context, sc stepCall, droppedFields []string) (_ *asyncChain, err error) {
 	var data []byte
 	if q.spool != nil {
 		data, err = sc.encode()
@@ -158,6 +164,7 @@ func (q *asyncQueue) take(ctx context.Context, sc stepCall) (_ *asyncChain, err 
 		}
 	}
 	q.count.HandedOver++
+	q.countDroppedLocked(sc.request().GetId(), droppedFields)
 	q.dropped.queued(sc)
 	sc.chain(ctx)
 	return q.putLocked(sc.key(), call), nil

@@ -2,6 +2,9 @@ package client
 
 import (
 	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -73,4 +76,19 @@ func (q *asyncQueue) tellNotTaken() {
 		q.mu.Lock()
 	}
 	q.telling = false
+}
+
+// countDroppedLocked counts the fields that a queued call has lost, and logs them at most once in warnEvery.
+func (q *asyncQueue) countDroppedLocked(id string, fields []string) {
+	q.count.DroppedFields += uint64(len(fields))
+	if len(fields) == 0 || time.Since(q.warnedOfFields) < warnEvery {
+		return
+	}
+	q.warnedOfFields = time.Now()
+	names := fmt.Sprintf("%.200s", strings.Join(fields, ", "))
+	total := q.count.DroppedFields
+	q.running.Go(func() {
+		q.alarm.Warn("spex: a step is sent without fields that are malformed or over a limit; correct or shorten them",
+			"id", id, "fields", names, "total", total)
+	})
 }

@@ -182,6 +182,7 @@ type fakeNode struct {
 	importPart func(*spexv1.ImportModelRequest)
 	list       func(*spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)
 	history    func(*spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error)
+	missing    func([]*spexv1.MissingStep) error
 	status     *spexv1.GetStatusResponse
 	// cutOff keeps the node from reading the catalog.
 	cutOff bool
@@ -343,6 +344,9 @@ func (n *fakeNode) TransferLeadership(_ context.Context, r *spexv1.TransferLeade
 // TransitionBatch runs the script once for each step: a fault with a detail
 // becomes the result of its step, any other ends the call.
 func (n *fakeNode) TransitionBatch(_ context.Context, r *spexv1.TransitionBatchRequest) (*spexv1.TransitionBatchResponse, error) {
+	if len(r.Dropped) > 0 && n.missing != nil {
+		return &spexv1.TransitionBatchResponse{}, n.missing(r.Dropped[0].Steps)
+	}
 	resp := &spexv1.TransitionBatchResponse{}
 	failed := make(map[string]bool)
 	for _, step := range r.Transitions {

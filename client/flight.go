@@ -180,6 +180,10 @@ func (f *flight) answered(answer frames.Frame, failure error) {
 		go func() { f.end(f.repeat()) }()
 		return
 	}
+	if isAsync(f.ctx) && status.Code(failure) == codes.ResourceExhausted {
+		// A message of the link has many calls, and may be too large for a proxy although none of them is. An ordinary call decides.
+		failure = status.Error(codes.Unavailable, status.Convert(failure).Message())
+	}
 	if failure == nil {
 		failure = f.decode(answer)
 	}

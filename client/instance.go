@@ -92,9 +92,9 @@ func WithInitialState(state string) InitOption {
 	return initOption(func(c *stepCall) { c.init.InitialState = state })
 }
 
-// WithMeta attaches data to the instance, up to 64 keys and 8 KiB.
+// WithMeta attaches data to the instance, up to 64 keys and 8 KiB. The call copies the map.
 func WithMeta(meta map[string]string) InitOption {
-	return initOption(func(c *stepCall) { c.init.Meta = meta })
+	return initOption(func(c *stepCall) { c.init.Meta = maps.Clone(meta) })
 }
 
 // WithSpecVersion begins the instance with this version of the specification instead of the

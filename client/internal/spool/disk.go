@@ -77,11 +77,14 @@ func (l *Spool) open() (entries []*Entry, err error) {
 		if _, err := fmt.Sscanf(filepath.Base(path), "%d.spool", &f.number); err != nil || f.name() != filepath.Base(path) {
 			continue // not a spool file
 		}
+		l.disk.number = max(l.disk.number, f.number)
 		if err := l.read(f, all, done); err != nil {
-			return nil, err
+			l.unreadable = append(l.unreadable, err)
+			// The file may be read again one day, so new entries must not get its numbers. No spool counts as fast as the clock.
+			l.last = max(l.last, uint64(time.Now().UnixNano()))
+			continue
 		}
 		l.disk.files = append(l.disk.files, f)
-		l.disk.number = max(l.disk.number, f.number)
 		l.fileBytes += f.size
 	}
 	slices.SortFunc(l.disk.files, func(a, b *spoolFile) int { return cmp.Compare(a.number, b.number) })
@@ -109,7 +112,7 @@ func (l *Spool) read(f *spoolFile, all map[uint64]*Entry, done map[uint64]bool) 
 	}
 	list, good, ok := readSpool(b)
 	if !ok {
-		return fmt.Errorf("%s is not a file of waiting calls that this release can read: set Async.Dir to another directory, or use the release that wrote the file; removing the file loses the calls in it", f.path)
+		return fmt.Errorf("%s is not a file of waiting calls that this release can read: use the release that wrote the file; removing the file loses the calls in it", f.path)
 	}
 	if good < len(b) {
 		// The program or the machine went down during the write, or the file is damaged.

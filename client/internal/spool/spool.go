@@ -60,6 +60,8 @@ type Spool struct {
 	max    int64
 	logger *slog.Logger
 	lock   io.Closer
+	// unreadable does not change after Open.
+	unreadable []error
 	// errFull and errClosed are the errors of the client.
 	errFull, errClosed error
 	// wake tells the writer that there is something to write, hurry that there is much, and
@@ -109,6 +111,9 @@ func Open(n Needs) (*Spool, []*Entry, error) {
 	l.writer.Go(l.run)
 	return l, entries, nil
 }
+
+// Unreadable returns an error for each file that Open has skipped. Such a file stays, and takes none of the room of the spool.
+func (l *Spool) Unreadable() []error { return l.unreadable }
 
 // Add stores data without waiting for the disk. The caller must not change data afterwards.
 func (l *Spool) Add(data []byte) (*Entry, error) {

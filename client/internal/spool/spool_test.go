@@ -146,7 +146,9 @@ func TestSpoolTornEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n < len(spoolMagic) && len(rest) > 0 {
-				if _, _, err := Open(needs(dir, minDirBytes)); err == nil {
+				l, _, _ := reopenSpool(t, dir, minDirBytes)
+				closeSpool(t, l)
+				if len(l.Unreadable()) != 1 || len(spoolFiles(t, dir)) != 1 {
 					t.Errorf("%d bytes and %v are not a spool file, and were read as one", n, rest)
 				}
 				continue
@@ -352,4 +354,31 @@ func FuzzReadSpool(f *testing.F) {
 			t.Fatalf("%d records in %d bytes without the rest, %d in %d with it", len(less), n, len(list), good)
 		}
 	})
+}
+
+func TestAnUnreadableFileCostsNoEntry(t *testing.T) {
+	dir := t.TempDir()
+	for _, text := range []string{"before", "hidden"} {
+		l, _, _ := reopenSpool(t, dir, minDirBytes)
+		addEntry(t, l, text)
+		closeSpool(t, l)
+	}
+	path, aside := spoolFiles(t, dir)[1], filepath.Join(dir, "aside")
+	if err := errors.Join(os.Rename(path, aside), os.Mkdir(path, 0o700)); err != nil { // not even root can read that
+		t.Fatal(err)
+	}
+	l, got, _ := reopenSpool(t, dir, minDirBytes)
+	if !slices.Equal(got, []string{"before"}) || len(l.Unreadable()) != 1 {
+		t.Errorf("got %q, and skipped %v", got, l.Unreadable())
+	}
+	addEntry(t, l, "after")
+	closeSpool(t, l)
+	if err := errors.Join(os.Remove(path), os.Rename(aside, path)); err != nil {
+		t.Fatal(err)
+	}
+	l, got, _ = reopenSpool(t, dir, minDirBytes)
+	closeSpool(t, l)
+	if !slices.Equal(got, []string{"before", "hidden", "after"}) {
+		t.Errorf("once the file is readable: %q", got)
+	}
 }
