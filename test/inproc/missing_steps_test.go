@@ -93,8 +93,13 @@ func TestTheGoClientNamesWhatItDrops(t *testing.T) {
 				t.Fatalf("%s of %s: %v, want %v", action, id, err, want)
 			}
 		}
+		mustInit(t, cl, "sale", "trimmed")
+		queue("trimmed", "pay", nil, client.WithData(map[string]string{"note": strings.Repeat("x", 5000)}), client.WithEventTime(time.Time{}))
+		if err := cl.Flush(ctx); err != nil || cl.AsyncStats().Stored != 1 {
+			t.Fatalf("a step with unusable fields: %+v, %v", cl.AsyncStats(), err)
+		}
 		c.MustStop(0)
-		queue("behind", "refund", nil, client.WithData(map[string]string{"note": strings.Repeat("x", 5000)}))
+		queue("behind", "refund", nil, client.WithFromState(strings.Repeat("x", 5000)))
 		queue("behind", "pay", nil)
 		queue("full", "pay", client.ErrFull)
 		queue("repeated", "pay", client.ErrFull)
