@@ -1,17 +1,16 @@
-import { performance } from "node:perf_hooks";
-import { clearTimeout, setTimeout } from "node:timers";
 import { THIS_PROCESS } from "./context.js";
-import { nameOfRefused, requestOf } from "./missing.js";
+import { nameOf, nameOfRefused, requestOf } from "./missing.js";
 import { type Entry, isStep, type Queue } from "./queue.js";
-import { errorOf, type Lane, type Transport } from "./transport.js";
+import { startTimer } from "./timer.js";
+import { errorOf, type Lane, TOO_LARGE, type Transport } from "./transport.js";
 import { SpexError, type Verdict } from "./types.js";
 
 const LINGER_MS = 20;
 const MAX_PAUSE_MS = 1000;
-const AFTER_CLOSE_MS = 5000;
 const BATCH_PATH = "/v1/transitions:batch";
 const BATCH_STEPS = 500;
 const BATCH_BYTES = 512 << 10;
+const BATCH_GROWTH = 1.02;
 
 /** The reasons that no retry mends. */
 const FINAL = new Set([
@@ -44,12 +43,12 @@ export class Delivery {
   /** The instances of the retry lane, which runs as long as it has any. */
   readonly #retrying = new Set<Entry["instance"]>();
   readonly #waiters = new Set<() => void>();
-  #timer?: NodeJS.Timeout;
+  #cancelTimer?: () => void;
   #state: "idle" | "lingering" | "sending" | "pausing" = "idle";
   #stopped = false;
-  #tellingAfterClose = false;
   #pause = LINGER_MS;
-  #nextRecovery = 0;
+  /** Status 413 halves the size of a batch, and each success adds a little. */
+  #batchBytes = BATCH_BYTES;
 
   constructor(
     private readonly queue: Queue,
@@ -64,20 +63,19 @@ export class Delivery {
     if (this.#state === "idle") this.#schedule("lingering", LINGER_MS);
   }
 
-  /** Resolves to true when the entries have left the queue, or to false after the timeout. It empties `entries`. */
-  waitFor(entries: Entry[], timeoutMs: number): Promise<boolean> {
+  /** Resolves when a condition holds, the time runs out, or the delivery stops. It keeps the process alive. */
+  waitUntil(isOver: () => boolean, timeoutMs: number): Promise<void> {
     if (this.#state === "idle" || this.#state === "lingering") this.#schedule("lingering", 0);
     return new Promise((resolve) => {
       const end = (): void => {
-        clearTimeout(timer);
+        cancel();
         this.#waiters.delete(look);
-        resolve(entries.length === 0);
+        resolve();
       };
       const look = (): void => {
-        entries.length = entries.findLastIndex((entry) => this.queue.entries.has(entry)) + 1;
-        if (entries.length === 0 || this.#stopped) end();
+        if (isOver() || this.#stopped) end();
       };
-      const timer = setTimeout(end, timeoutMs);
+      const cancel = startTimer(timeoutMs, end, true);
       this.#waiters.add(look);
       look();
     });
@@ -85,56 +83,42 @@ export class Delivery {
 
   stop(): void {
     this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     this.transport.close();
+    this.#notify();
   }
 
-  /** Tries once to tell Spex of the dropped steps. The end of the process waits for that. It never rejects. */
-  async tellAfterClose(): Promise<void> {
-    this.queue.noteDropped();
-    if (this.#tellingAfterClose) return;
-    this.#tellingAfterClose = true;
-    const keepAlive = setTimeout(() => {}, AFTER_CLOSE_MS);
-    const notes = (): Entry[] => [...this.queue.entries].filter((entry) => !isStep(entry));
-    try {
-      while (notes().length > 0) await this.#tell(notes());
-    } catch {
-      // The handler has heard of the drop.
-    }
-    clearTimeout(keepAlive);
-    this.#tellingAfterClose = false;
-    this.queue.seal();
-    this.transport.close();
+  #notify(): void {
+    for (const look of this.#waiters) look();
   }
 
   #schedule(state: "idle" | "lingering" | "pausing", delayMs: number): void {
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     this.#state = state;
-    if (!this.#stopped) this.#timer = setTimeout(() => this.#round(), delayMs).unref();
+    if (!this.#stopped) this.#cancelTimer = startTimer(delayMs, () => this.#round());
   }
 
   /** Tries each entry of the main lane once, and schedules the next round. */
   async #round(): Promise<void> {
     this.#state = "sending";
     this.queue.seal(true);
+    this.queue.findBacklog();
     let failed = true;
     try {
       await this.#sendMain();
       failed = false;
-      if (performance.now() > this.#nextRecovery) {
-        this.#nextRecovery = performance.now() + MAX_PAUSE_MS;
-        this.queue.recover(false);
-      }
     } catch (error) {
       this.#fail(error);
     }
+    this.#notify();
     this.#pause = failed ? Math.min(2 * this.#pause, MAX_PAUSE_MS) : LINGER_MS;
     if (failed) this.#schedule("pausing", this.#pause * (0.5 + Math.random()));
+    else if (this.queue.nextFile) this.#schedule("lingering", 0);
     else if (this.#mainEntries().length === 0) this.#schedule("idle", MAX_PAUSE_MS);
     else this.#schedule("lingering", this.#waiters.size > 0 ? 0 : LINGER_MS);
   }
 
-  /** A name goes between the earlier and the later steps of its instance. */
+  /** A name goes between the earlier and the later steps of its instance. The next file of the backlog follows. */
   async #sendMain(): Promise<void> {
     const blocked = new Set<Entry["instance"]>();
     const send = async (steps: Entry[]): Promise<void> => {
@@ -151,11 +135,12 @@ export class Delivery {
       await this.#tell(notes.filter((note) => !blocked.has(note.instance)));
     } finally {
       if (!this.#stopped) await send(later);
+      if (!this.#stopped) this.queue.recover();
     }
   }
 
   #mainEntries(): Entry[] {
-    return [...this.queue.entries].filter((entry) => !this.#retrying.has(entry.instance));
+    return this.queue.due().filter((entry) => !this.#retrying.has(entry.instance));
   }
 
   #handOver(entries: Entry[]): void {
@@ -165,14 +150,14 @@ export class Delivery {
   }
 
   #scheduleRetry(lane: Lane, pauseMs: number): void {
-    if (this.#retrying.size > 0) setTimeout(() => this.#retry(lane, pauseMs), pauseMs * (0.5 + Math.random())).unref();
+    if (this.#retrying.size > 0) startTimer(pauseMs * (0.5 + Math.random()), () => this.#retry(lane, pauseMs));
   }
 
   /** Tries each step of the retry lane once, and returns the instances that got through to the main lane. */
   async #retry(lane: Lane, pauseMs: number): Promise<void> {
     if (this.#stopped) return;
     const instances = new Set(this.#retrying);
-    const entries = [...this.queue.entries].filter((entry) => instances.has(entry.instance));
+    const entries = this.queue.due().filter((entry) => instances.has(entry.instance));
     const blocked = new Set<Entry["instance"]>();
     const { earlier } = split(entries); // the main lane sends the rest
     try {
@@ -208,7 +193,7 @@ export class Delivery {
       if (blocked.has(entry.instance) || !this.queue.entries.has(entry)) continue;
       batch.push(entry);
       bytes += entry.bytes;
-      if (batch.length < BATCH_STEPS && bytes < BATCH_BYTES) continue;
+      if (batch.length < BATCH_STEPS && bytes < this.#batchBytes) continue;
       yield batch;
       batch = [];
       bytes = 0;
@@ -223,21 +208,37 @@ export class Delivery {
       this.#remove([count]);
     }
     const names = notes.filter((note) => note.isName);
-    for (const batch of this.#batches(names, new Set())) {
-      try {
-        await this.#post(this.transport.main, requestOf(batch.map((name) => name.line)), batch);
-      } catch (error) {
-        const { reason, message } = error as SpexError;
-        if (!FINAL.has(reason)) throw error;
+    for (const batch of this.#batches(names, new Set())) await this.#tellNames(batch);
+  }
+
+  async #tellNames(batch: Entry[]): Promise<void> {
+    try {
+      await this.#post(this.transport.main, requestOf(batch.map((name) => name.line)), batch);
+    } catch (error) {
+      const { reason, message } = error as SpexError;
+      if (FINAL.has(reason)) {
         this.#fail(new SpexError(reason, `Spex takes no names of dropped steps, so upgrade it: ${message}`));
+      } else if (reason !== TOO_LARGE) {
+        throw error;
+      } else if (batch.length === 1) {
+        this.#fail(new SpexError("DROPPED", `the name of a dropped step is lost, since ${message}`));
+      } else {
+        for (const half of this.#halve(batch)) await this.#tellNames(half);
       }
-      this.#remove(batch);
     }
+    this.#remove(batch);
+  }
+
+  /** Splits a batch that was too large, and makes the next batches as small. */
+  #halve(batch: Entry[]): Entry[][] {
+    this.#batchBytes = batch.reduce((sum, entry) => sum + entry.bytes, 0) / 2;
+    const middle = Math.ceil(batch.length / 2);
+    return [batch.slice(0, middle), batch.slice(middle)];
   }
 
   #remove(entries: Entry[]): void {
     for (const entry of entries) this.queue.remove(entry);
-    for (const look of this.#waiters) look();
+    this.#notify();
   }
 
   /** Returns a result for each step of a batch. */
@@ -247,6 +248,7 @@ export class Delivery {
     if (results?.length !== batch.filter(isStep).length) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }
+    this.#batchBytes = Math.min(this.#batchBytes * BATCH_GROWTH, BATCH_BYTES);
     return results;
   }
 
@@ -254,7 +256,20 @@ export class Delivery {
   async #send(lane: Lane, batch: Entry[], blocked: Set<Entry["instance"]>, hurried: boolean): Promise<void> {
     let next = batch;
     while (next.length > 0) {
-      await this.#attempt(lane, next, blocked, hurried);
+      try {
+        await this.#attempt(lane, next, blocked, hurried);
+      } catch (error) {
+        const { reason, message } = error as SpexError;
+        if (reason !== TOO_LARGE) throw error;
+        if (next.length === 1) {
+          this.#drop(next[0] as Entry, message);
+        } else {
+          for (const half of this.#halve(next)) {
+            const free = half.filter((entry) => !blocked.has(entry.instance));
+            await this.#send(lane, free, blocked, hurried);
+          }
+        }
+      }
       const skipped = batch.filter((entry) => this.queue.entries.has(entry) && !blocked.has(entry.instance));
       // Spex counts each skipped step as refused. With one step of each instance, it skips none again.
       const firsts = new Map(skipped.reverse().map((entry) => [entry.instance, entry]));
@@ -284,7 +299,13 @@ export class Delivery {
       if (response) entry.settle?.(verdictOf(response));
       this.queue.remove(entry);
     }
-    for (const look of this.#waiters) look();
+    this.#notify();
+  }
+
+  #drop(entry: Entry, why: string): void {
+    const error = this.queue.drop(nameOf(JSON.parse(entry.line)), why);
+    entry.settle?.(error);
+    this.#remove([entry]);
   }
 
   #noteRefused(entry: Entry, error: SpexError): void {

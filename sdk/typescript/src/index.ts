@@ -1,3 +1,4 @@
 export { Spex } from "./client.js";
-export type { BeginOptions, Id, Options, StepOptions, Values, Verdict } from "./types.js";
+export { outboxRow } from "./outbox.js";
+export type { BeginOptions, Id, Options, RowOptions, StepOptions, Values, Verdict } from "./types.js";
 export { SpexError } from "./types.js";

@@ -1,9 +1,7 @@
-import { timestamp } from "./clock.js";
+import { idOf, isName, MAX_ID_BYTES, MAX_NAME_BYTES } from "./values.js";
 
 /** The action of a beginning. With this cause, Spex holds a step until another replica has sent the beginning. */
 export const BEGINNING = "__initialisation__";
-const MAX_ID_BYTES = 512;
-const MAX_TEXT_BYTES = 256;
 
 /** The name of a dropped step, with which Spex marks its instance: a MissingStep with its namespace. */
 export interface Name {
@@ -11,20 +9,20 @@ export interface Name {
   id: string;
   action: string;
   request_id: string;
-  event_time: string;
+  event_time?: string;
 }
 
-type Step = Partial<Record<keyof Name, unknown>> & { namespace: string; begins?: boolean };
+type Step = Partial<Record<keyof Name, unknown>> & { namespace?: string; event_time?: string; begins?: boolean };
 
 /** Names a step, however malformed. An unusable text is left empty, since it would cost the mark. */
 export function nameOf(step: Step): Name {
   const action = step.action === BEGINNING ? "" : usable(step.action); // no step may have it
   return {
-    namespace: step.namespace,
+    namespace: step.namespace ?? "default",
     id: usable(step.id, MAX_ID_BYTES),
     action: step.begins ? BEGINNING : action,
     request_id: usable(step.request_id),
-    event_time: timeOf(step.event_time),
+    event_time: step.event_time,
   };
 }
 
@@ -32,7 +30,7 @@ export function nameOf(step: Step): Name {
 export function nameOfRefused(line: string, reason: string): Name | undefined {
   const step = JSON.parse(line);
   if (reason === "SPECIFICATION_NOT_FOUND") step.begins = true; // also an adoption
-  const name = { ...nameOf(step), event_time: step.event_time }; // a Date would lose the microseconds
+  const name = nameOf(step);
   return ["", BEGINNING].includes(name.action) ? name : undefined;
 }
 
@@ -47,17 +45,7 @@ export function requestOf(lines: string[]): string {
   return JSON.stringify({ dropped: [...byNamespace].map(([namespace, steps]) => ({ namespace, steps })) });
 }
 
-function usable(value: unknown, maxBytes = MAX_TEXT_BYTES): string {
-  const text = ["string", "number", "bigint"].includes(typeof value) ? String(value) : "";
-  return Buffer.byteLength(text) <= maxBytes && !/[\p{Cc}\p{Cs}]/u.test(text) ? text : "";
-}
-
-function timeOf(value: unknown): string {
-  if (!value) return timestamp();
-  try {
-    const time = new Date(value as Date).toISOString();
-    return /^[1-9]/.test(time) ? time : timestamp(); // Spex reads only years of four digits
-  } catch {
-    return timestamp();
-  }
+function usable(value: unknown, maxBytes = MAX_NAME_BYTES): string {
+  const text = idOf(value);
+  return isName(text, maxBytes) ? text : "";
 }

@@ -1,13 +1,16 @@
 import { randomInt } from "node:crypto";
-import { BEGINNING, type Name } from "./missing.js";
-import { type Segment, Spool } from "./spool.js";
+import { Backlog } from "./backlog.js";
+import { BEGINNING, type Name, nameOf } from "./missing.js";
+import { NAMES, type Segment, Spool, STEPS } from "./spool.js";
 import { SpexError, type Verdict } from "./types.js";
+import { isEncodable } from "./values.js";
 
 const MAX_STEP_BYTES = 64 << 10;
 const MAX_EXACT_NAMES = 10_000;
 const MAX_BROAD_NAMES = 20_000;
 const NAME_FILE_BYTES = 32 << 20;
-const RECOVERED_NAME_BYTES = 8 << 20;
+/** Bounds the recovered entries that wait for a retry while further files are read. */
+const MAX_RECOVERED_BYTES = 8 << 20;
 
 /** A step, the name of a dropped step or a count of dropped steps that Spex has not confirmed. */
 export interface Entry {
@@ -35,6 +38,11 @@ export class Queue {
   readonly #run = randomInt(2 ** 47);
   readonly #spool?: Spool;
   readonly #nameSpool?: Spool;
+  readonly #backlog?: Backlog;
+  /** The entries from the backlog. They do not count towards this process's own bounds. */
+  readonly #recovered = new Set<Entry>();
+  #recoveredBytes = 0;
+  #onlyInMemory = 0;
   /** Each of these names also stands for the drops that follow it, until a step of its instance is queued. */
   readonly #broad = new Set<Entry>();
   /** By instance: the broad name that no step has followed. */
@@ -50,10 +58,44 @@ export class Queue {
     private readonly report: (error: SpexError) => void,
   ) {
     if (directory) {
-      this.#spool = new Spool(directory, ".steps", 2 * maxBytes);
-      this.#nameSpool = new Spool(directory, ".missing", NAME_FILE_BYTES);
+      this.#spool = new Spool(directory, STEPS, 2 * maxBytes);
+      this.#nameSpool = new Spool(directory, NAMES, NAME_FILE_BYTES);
+      const spools = [this.#spool, this.#nameSpool];
+      this.#backlog = new Backlog(directory, (path) => spools.some((spool) => spool.has(path)), report);
     }
-    this.recover(true);
+    this.findBacklog(true);
+    this.recover();
+  }
+
+  /** Whether the end of the process would lose no entry. */
+  get isOnDisk(): boolean {
+    return this.#onlyInMemory === 0;
+  }
+
+  /** Whether entries or files of other processes wait. */
+  get isRecovering(): boolean {
+    return this.#recovered.size > 0 || this.nextFile !== undefined;
+  }
+
+  /** The file that `recover` would read. */
+  get nextFile(): string | undefined {
+    return this.#recoveredBytes < MAX_RECOVERED_BYTES ? this.#backlog?.next : undefined;
+  }
+
+  /**
+   * Returns the entries to send now, in their order. Own entries wait for older files of the backlog, since Spex cannot
+   * put every late step in its place. They go ahead if waiting could cost a step.
+   */
+  due(): Entry[] {
+    const canWait = this.isOnDisk && this.#bytes < this.maxBytes / 2;
+    const nextFile = canWait ? this.nextFile : undefined;
+    const due = [...this.#recovered];
+    for (const entry of this.entries) {
+      if (this.#recovered.has(entry)) continue;
+      if (nextFile && entry.segment && entry.segment.path > nextFile) break;
+      due.push(entry);
+    }
+    return due;
   }
 
   /** Queues a step, or returns why it must be dropped. */
@@ -65,7 +107,10 @@ export class Queue {
     return this.#keep({ instance, line, bytes });
   }
 
-  drop(instance: string, why: string): SpexError {
+  /** Counts and names a step that Spex will not get. */
+  drop(name: Name, why: string): SpexError {
+    const instance = `${name.namespace}/${name.id}`;
+    this.noteMissing(name);
     this.dropped++;
     if (!this.#noted || !this.entries.has(this.#noted.entry)) this.noteDropped();
     const error = new SpexError("DROPPED", `a step of ${JSON.stringify(instance)} was dropped, since ${why}`);
@@ -98,6 +143,12 @@ export class Queue {
 
   remove(entry: Entry): void {
     if (!this.entries.delete(entry)) return;
+    if (this.#recovered.delete(entry)) {
+      this.#recoveredBytes -= entry.bytes;
+      this.#onDisk(this.#backlog, (backlog) => entry.segment && backlog.release(entry.segment));
+      return;
+    }
+    if (!entry.segment) this.#onlyInMemory--;
     if (entry.isName) {
       this.#names--;
       this.#broad.delete(entry);
@@ -108,10 +159,29 @@ export class Queue {
     this.#onDisk(this.#spoolOf(entry), (spool) => entry.segment && spool.release(entry.segment));
   }
 
-  /** Takes over what other processes have left. After the start, half of the queue stays free for new steps. */
-  recover(atStart: boolean): void {
-    this.#recover(this.#spool, atStart ? this.maxBytes : this.maxBytes / 2 - this.#bytes, atStart);
-    if (this.#names < MAX_EXACT_NAMES) this.#recover(this.#nameSpool, RECOVERED_NAME_BYTES, atStart);
+  /** Looks for the files of other processes. At the start, the fresh files of a predecessor count too. */
+  findBacklog(atStart = false): void {
+    this.#onDisk(this.#backlog, (backlog) => backlog.list(atStart));
+  }
+
+  /** Takes over the next file of the backlog. */
+  recover(): void {
+    const file = this.nextFile && this.#backlog?.take();
+    if (!file) return;
+    const { segment, lines } = file;
+    const isName = segment.path.endsWith(NAMES);
+    for (const line of lines) {
+      const { name, isCount, isSound } = parse(line);
+      const instance = isCount ? undefined : `${name.namespace}/${name.id}`;
+      const entry = { instance, isName, line, bytes: Buffer.byteLength(line), segment };
+      this.entries.add(entry);
+      this.#recovered.add(entry);
+      this.#recoveredBytes += entry.bytes;
+      if (isSound) continue;
+      this.drop(name, `${segment.path} is damaged`);
+      this.remove(entry);
+    }
+    this.#onDisk(this.#backlog, (backlog) => backlog.release(segment));
   }
 
   /** Notes the dropped steps, and ends the files that are being written. */
@@ -122,28 +192,12 @@ export class Queue {
     }
   }
 
-  #recover(files: Spool | undefined, room: number, atStart: boolean): void {
-    const isName = files === this.#nameSpool;
-    this.#onDisk(files, (spool) => {
-      for (const [line, segment] of spool.recover(room, atStart)) {
-        try {
-          const { namespace, id, run } = JSON.parse(line);
-          const instance = run === undefined ? `${namespace}/${id}` : undefined;
-          this.#keep({ instance, isName, line, bytes: Buffer.byteLength(line), segment });
-        } catch {
-          this.drop("", `${segment.path} is damaged`);
-          spool.release(segment);
-        }
-      }
-    });
-  }
-
   #spoolOf(entry: Entry): Spool | undefined {
     return entry.isName ? this.#nameSpool : this.#spool;
   }
 
   /** Uses the directory, if there is one, and reports its failures. */
-  #onDisk<T>(files: Spool | undefined, use: (spool: Spool) => T): T | undefined {
+  #onDisk<Files extends object, T>(files: Files | undefined, use: (files: Files) => T): T | undefined {
     try {
       return files && use(files);
     } catch (error) {
@@ -156,7 +210,27 @@ export class Queue {
     this.entries.add(entry);
     if (entry.isName) this.#names++;
     else this.#bytes += entry.bytes;
-    entry.segment ??= this.#onDisk(this.#spoolOf(entry), (spool) => spool.append(entry.line, entry.bytes));
+    entry.segment = this.#onDisk(this.#spoolOf(entry), (spool) => spool.append(entry.line, entry.bytes));
+    if (!entry.segment) this.#onlyInMemory++;
     return entry;
+  }
+}
+
+/** Reads a line of a file. Spex would refuse every batch with a line that is not sound. */
+function parse(line: string): { name: Name; isCount: boolean; isSound: boolean } {
+  let isSound = true;
+  const inspect = (key: string, value: unknown): unknown => {
+    if (typeof value === "string") isSound &&= isEncodable(key) && isEncodable(value);
+    if (typeof value === "number") isSound &&= ["run", "count", "version"].includes(key);
+    return value;
+  };
+  try {
+    const fields = JSON.parse(line, inspect);
+    const isCount = "run" in fields;
+    const hasTime = /^(?!0000)\d{4}-/.test(fields.event_time);
+    isSound &&= (isCount || "id" in fields) && (hasTime || !fields.event_time);
+    return { name: nameOf(hasTime ? fields : { ...fields, event_time: undefined }), isCount, isSound };
+  } catch {
+    return { name: nameOf({}), isCount: false, isSound: false };
   }
 }

@@ -3,8 +3,12 @@ import { join, resolve } from "node:path";
 import { now, timestamp, uuid7 } from "./clock.js";
 import { THIS_PROCESS } from "./context.js";
 
+/** The ending of a file with steps and counts. */
+export const STEPS = ".steps";
+/** The ending of a file with the names of dropped steps. */
+export const NAMES = ".missing";
+
 const WRITTEN_FOR_MS = 1000;
-const ABANDONED_AFTER_MS = 5000;
 const MAX_LINES = 500;
 
 /** A file that is deleted once nothing holds it. Each waiting line holds it, and so does its writer. */
@@ -42,7 +46,7 @@ export class Spool {
     if (!this.#open) {
       const path = join(this.#directory, `${timestamp().replace(/\D/g, "")}-${uuid7()}-${THIS_PROCESS}${this.suffix}`);
       const until = now() + WRITTEN_FOR_MS;
-      this.#open = { fd: fs.openSync(path, "ax", 0o600), segment: this.#hold(path, 0, true), until, lines: 0 };
+      this.#open = { fd: fs.openSync(path, "ax", 0o600), segment: this.#hold(path), until, lines: 0 };
     }
     const open = this.#open;
     if (fs.writeSync(open.fd, `${line}\n`) <= bytes) {
@@ -73,38 +77,17 @@ export class Spool {
     segment.holds--;
     if (segment.holds > 0) return;
     this.#bytes -= segment.bytes;
-    if (segment.deletable) fs.rmSync(segment.path, { force: true });
+    fs.rmSync(segment.path, { force: true });
     this.#held.delete(segment.path);
   }
 
-  /** Yields about `room` bytes of the lines of other processes, the oldest first. The caller releases each line. */
-  *recover(room: number, alsoFresh: boolean): Generator<[string, Segment]> {
-    let left = room;
-    for (const name of fs.readdirSync(this.#directory).sort()) {
-      const path = join(this.#directory, name);
-      if (left <= 0) return;
-      if (!name.endsWith(this.suffix) || this.#held.has(path)) continue;
-      try {
-        const abandoned = now() - fs.statSync(path).mtimeMs > ABANDONED_AFTER_MS;
-        if (!abandoned && !alsoFresh) continue;
-        if (abandoned) fs.utimesSync(path, now() / 1000, now() / 1000); // the others leave it alone for a while
-        const content = fs.readFileSync(path);
-        const lines = content.toString().split("\n").slice(0, -1);
-        const segment = this.#hold(path, content.length, abandoned);
-        segment.holds += lines.length;
-        left -= content.length;
-        for (const line of lines) yield [line, segment];
-        this.release(segment);
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
-      }
-    }
+  /** Tells whether a file is this spool's, and still in use. */
+  has(path: string): boolean {
+    return this.#held.has(path);
   }
 
-  #hold(path: string, bytes: number, deletable: boolean): Segment {
+  #hold(path: string): Segment {
     this.#held.add(path);
-    this.#bytes += bytes;
-    const writer = /([0-9a-f]{8})\.\w+$/.exec(path)?.[1] ?? "";
-    return { path, writer, holds: 1, bytes, deletable };
+    return { path, writer: THIS_PROCESS, holds: 1, bytes: 0, deletable: true };
   }
 }

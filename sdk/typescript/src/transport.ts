@@ -2,11 +2,17 @@ import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
+import { isIP, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { timestamp } from "./clock.js";
+import { startTimer } from "./timer.js";
 import { type Options, SpexError } from "./types.js";
 
 const TIMEOUT_MS = 5000;
+const HANDSHAKE_MS = 1000;
+
+/** The reason of the error for status 413. */
+export const TOO_LARGE = "TOO_LARGE";
 
 /** The reasons for which another node may do better. */
 const UNSERVED = new Set(["UNAVAILABLE", "NO_LEADER", "NOT_LEADER", "WRONG_TARGET", "GROUP_HALTED"]);
@@ -24,8 +30,13 @@ export class Transport {
   readonly #token: () => string | undefined;
   readonly #plain = new http.Agent({ keepAlive: true });
   readonly #secure: https.Agent;
+  /** The failed requests since the last that succeeded. */
+  #failures = 0;
 
-  constructor(options: Options) {
+  constructor(
+    options: Options,
+    private readonly hasDirectory: boolean,
+  ) {
     const env = process.env;
     const urls = options.url || env.SPEX_URL || "http://127.0.0.1:7380";
     this.#urls = urls.split(",").map((url) => url.trim().replace(/\/$/, ""));
@@ -46,6 +57,11 @@ export class Transport {
       cert: read(options.cert || env.SPEX_CERT),
       key: read(options.key || env.SPEX_KEY),
     });
+  }
+
+  /** Whether as many requests in a row have failed as there are nodes. */
+  get isUnreachable(): boolean {
+    return this.#failures >= this.#urls.length;
   }
 
   /** Makes a GET at one node after the other, until one serves it or all have failed. */
@@ -69,12 +85,18 @@ export class Transport {
     const url = this.#urls[node % this.#urls.length];
     try {
       const response = await this.#send(url + path, hurried ? 1000 : TIMEOUT_MS - 1000, writer, body);
+      if (response.statusCode === 413) {
+        response.destroy(); // the rest of the request may never be read
+        throw new SpexError(TOO_LARGE, `${url} answers with status 413: raise its limit for a request's body`);
+      }
       const content = await text(response);
-      if (response.statusCode === 200) return JSON.parse(content);
-      if (!content.startsWith("{")) throw new Error(`status ${response.statusCode}`);
-      const status = JSON.parse(content);
-      throw errorOf({ ...status, ...status.details?.[0] });
+      if (response.statusCode !== 200) throw refusalOf(content, `status ${response.statusCode} from ${url}`);
+      this.#failures = 0;
+      return JSON.parse(content);
     } catch (error) {
+      if ((error as SpexError).reason === TOO_LARGE) throw error;
+      const mayHaveBeenIdle = (error as NodeJS.ErrnoException).code === "ECONNRESET";
+      if (!mayHaveBeenIdle) this.#failures++;
       lane.node = node + 1;
       throw error instanceof SpexError ? error : new SpexError("UNAVAILABLE", `no answer from ${url}: ${error}`);
     }
@@ -94,6 +116,7 @@ export class Transport {
       ? https.request(url, { ...options, agent: this.#secure })
       : http.request(url, { ...options, agent: this.#plain });
     if (body) request.on("socket", (socket) => socket.unref()); // only a flush keeps the process alive
+    if (body && this.hasDirectory) request.on("socket", (socket) => limitHandshake(socket, request.host));
     request.on("timeout", () => request.destroy(new Error("timeout")));
     return new Promise((resolve, reject) => request.on("response", resolve).on("error", reject).end(body));
   }
@@ -101,6 +124,34 @@ export class Transport {
   close(): void {
     this.#plain.destroy();
     this.#secure.destroy();
+  }
+}
+
+/** Node.js does not exit while a socket connects, so a host that drops packets must not get the whole timeout. */
+function limitHandshake(socket: Socket, host: string): void {
+  if (!socket.connecting) return;
+  let cancel = (): void => {};
+  const giveUp = (): void => {
+    // After a blocked event loop, timers run before the news of the connection.
+    cancel = startTimer(20, () => socket.destroy(new Error("no connection within a second")));
+  };
+  const restart = (): void => {
+    cancel();
+    cancel = startTimer(HANDSHAKE_MS, giveUp);
+  };
+  if (isIP(host)) restart(); // the lookup of a name may take longer
+  socket.on("lookup", restart).on("connectionAttempt", restart);
+  socket.once("connect", () => cancel()).once("close", () => cancel());
+}
+
+/** Converts the body of a failure, which may be a gateway's. */
+function refusalOf(content: string, fallback: string): SpexError {
+  try {
+    const status = JSON.parse(content);
+    const { reason, message } = { ...status, ...status.details?.[0] };
+    return errorOf({ reason, message: typeof message === "string" && message ? message : fallback });
+  } catch {
+    return new SpexError("UNAVAILABLE", fallback);
   }
 }
 

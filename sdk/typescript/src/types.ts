@@ -24,21 +24,23 @@ export interface Options {
   key?: string;
   /** Who takes the steps. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES. */
   sender?: { service?: string; release?: string; replica?: string };
-  /** Hears of outages, and of refused and dropped steps. Default: a warning for each reason, once a minute. */
+  /** Hears of outages, and of lost steps and fields. Default: a warning for each reason, once a minute. */
   onError?: (error: SpexError) => void;
 }
+
+type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
 
 interface EventOptions {
   /** The state afterwards. Default: the specification decides. */
   state?: string;
-  /** When it happened. Default: now. */
-  time?: Date;
+  /** When it happened, as a Date or as text in RFC 3339. Default: now. */
+  time?: Date | string;
   /** Spex stores one step for each request id of an instance. Default: a new UUIDv7. */
-  requestId?: string;
+  requestId?: Id;
   /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
   traceId?: string;
   /** The headers of the incoming message, for the trace in `traceparent` and the causes in `baggage`. */
-  headers?: Readonly<Record<string, string | string[] | undefined>> | { get(name: string): string | null };
+  headers?: Readonly<Record<string, HeaderValue>> | { get(name: string): HeaderValue } | readonly (string | object)[];
 }
 
 /** The details of a beginning. */
@@ -54,9 +56,17 @@ export interface StepOptions extends EventOptions {
   /** The version that the step gave the row of its instance. It orders steps, whatever their times say. */
   version?: number | bigint | string;
   /** The request ids of the steps that this step follows from. */
-  after?: readonly string[];
+  after?: readonly Id[];
   /** The specification with which Spex adopts the instance, if it began before you reported steps. */
   adopt?: string;
+}
+
+/** What `outboxRow` takes in place of the settings of a client. */
+export interface RowOptions {
+  /** Who takes the step. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES. */
+  sender?: Options["sender"];
+  /** The relay's namespace, which only selects the causes in `headers`. Default: SPEX_NAMESPACE, or "default". */
+  namespace?: string;
 }
 
 /** What Spex says about a step. */
@@ -77,7 +87,7 @@ export interface Verdict {
 export class SpexError extends Error {
   override readonly name = "SpexError";
 
-  /** @param reason A reason of the API, such as "INVALID_ARGUMENT", or "DROPPED", "DIRECTORY" or "TIMEOUT". */
+  /** @param reason A reason of the API, or "DROPPED", "DROPPED_FIELD", "DIRECTORY" or "TIMEOUT". */
   constructor(
     readonly reason: string,
     message: string,

@@ -10,22 +10,24 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import { Spex } from "@spexio/client";
+import client, { Spex } from "@spexio/client";
 
 test("ESM and CommonJS get the same class", () => {
   assert.equal(createRequire(import.meta.url)("@spexio/client").Spex, Spex);
+  assert.equal(client.Spex, Spex);
 });
 
 test("no argument and no handler throws into the caller", async () => {
   const spex = new Spex({ directory: "", onError: async () => assert.fail("the handler fails") });
   spex.step(undefined as never, "pay", null as never);
   spex.step(Symbol() as never, "pay");
-  spex.step("a", "pay", { time: new Date(Number.NaN) });
-  spex.step("b", "pay", { data: { value: Object.create(null) } });
+  const id = randomUUID();
+  spex.begin("order", id, { time: new Date(Number.NaN) });
+  spex.step(id, "checkout", { data: { value: Object.create(null) } });
   spex.step("c", "x".repeat(100_000));
-  assert.equal(spex.stats.dropped, 5);
+  assert.deepEqual([spex.stats.dropped, spex.stats.droppedFields], [3, 2]);
   assert.ok(await spex.close());
-  await assert.rejects(spex.check("d", "pay"), { reason: "DROPPED" });
+  await assert.rejects(spex.check("\ud800", "pay"), { reason: "DROPPED" });
 });
 
 test("steps arrive although the directory is gone", async () => {
@@ -58,8 +60,23 @@ test("versions order steps and hide none", async () => {
   spex.step(id, "pay", { version: 0 });
   await spex.verify(id);
   assert.equal((await spex.check(id, "deliver", { version: "7", timeoutMs: 60_000 })).state, "delivered");
-  spex.step(id, "deliver", { version: 1.5 });
-  assert.equal(spex.stats.dropped, 1);
+});
+
+test("a scope keeps apart ids that repeat", async () => {
+  const spex = new Spex({ directory: "" });
+  const id = randomUUID();
+  const longest = id.padEnd(512, "x");
+  for (const each of [id, id, longest, longest]) {
+    const end = spex.scope("a test");
+    spex.scope()();
+    spex.begin("order", each);
+    const headers = { baggage: spex.baggage(each, 1) };
+    assert.equal((await spex.check(each, "pay", { headers, timeoutMs: 60_000 })).conformance, "pending");
+    spex.step(each, "checkout", { requestId: 1 });
+    await spex.verify(each);
+    end();
+  }
+  await assert.rejects(spex.verify(id));
 });
 
 test("a step from the directory keeps its process", async (t) => {

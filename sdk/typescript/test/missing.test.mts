@@ -14,17 +14,17 @@ import { type Options, Spex } from "@spexio/client";
 
 type Item = { id?: string; action?: string; spec?: string; count?: number; steps?: Item[] };
 
-const HUGE = { data: { note: "x".repeat(70_000) } };
+const HUGE = { meta: { note: "x".repeat(8000) }, data: {} }; // more than the queue takes
 const timeoutMs = 60_000;
 
 function client(options?: Options): Spex {
-  return new Spex({ directory: "", onError: () => {}, ...options });
+  return new Spex({ directory: "", maxBytes: 8000, onError: () => {}, ...options });
 }
 
 function checkout(spex: Spex): string {
   const id = randomUUID().padEnd(512, "x"); // the longest that Spex takes
   spex.begin("order", id);
-  spex.step(id, "checkout");
+  spex.step(id, "checkout", { requestId: "checkout" });
   return id;
 }
 
@@ -58,21 +58,19 @@ async function fakeServer(reasonForNames?: string): Promise<{ url: string; taken
 
 test("a dropped step excuses the next until it comes", async () => {
   const spex = client();
-  for (const fault of [HUGE, { time: new Date(Number.NaN) }]) {
-    const id = checkout(spex);
-    const requestId = spex.step(id, "pay", fault);
-    assert.equal((await spex.check(id, "ship", { version: 2, timeoutMs })).conformance, "unchecked");
-    await assertLacks(spex, id, "pay (dropped)");
-    await spex.check(id, "pay", { requestId, version: 1, timeoutMs });
-    await spex.verify(id);
-  }
+  const id = checkout(spex);
+  const requestId = spex.step(id, "pay", HUGE);
+  assert.equal((await spex.check(id, "ship", { version: 2, timeoutMs })).conformance, "unchecked");
+  await assertLacks(spex, id, "pay (dropped)");
+  await spex.check(id, "pay", { requestId, version: 1, timeoutMs });
+  await spex.verify(id);
 });
 
 test("steps behind a refused one arrive", async () => {
   const spex = client();
   for (const [action, what] of Object.entries({ pay: "pay (refused)", "pay\0": "any action (dropped)" })) {
     const id = checkout(spex);
-    spex.step(id, action, { data: { note: "x".repeat(2000) } });
+    spex.step(id, action, { requestId: "checkout" });
     spex.step(id, "ship");
     spex.step(id, "deliver");
     await assertLacks(spex, id, what);
@@ -89,11 +87,11 @@ test("a reused request id leaves one mark", async () => {
   }
 });
 
-test("a closed client names its step", async () => {
+test("a closed client names a step that it drops", async () => {
   const spex = client();
   const id = checkout(spex);
   await spex.close(timeoutMs);
-  spex.step(id, "pay");
+  spex.step(id, "pay", HUGE);
   await untilWaiting(spex, 0);
   await assertLacks(client(), id, "pay (dropped)");
 });

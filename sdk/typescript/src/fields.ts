@@ -1,0 +1,74 @@
+// Fits `data` and `meta` into the limits of Spex.
+import { isDate } from "node:util/types";
+import type { StepOptions, Values } from "./types.js";
+import { isEncodable, isName } from "./values.js";
+
+/** This field names the fields that were left out, so that Spex leaves their rules unchecked. */
+const DROPPED = "__dropped__";
+const ANY_FIELD = "*";
+const MAX_DROPPED_BYTES = 128;
+const LIMITS = { data: { fields: 16, bytes: 1 << 10 }, meta: { fields: 64, bytes: 8 << 10 } };
+
+type Field = { name: string; text: string; bytes: number };
+type Source = Pick<StepOptions, "data"> & { meta?: Values };
+
+/** Returns the texts of an option's values. It adds a sentence to `losses` for each value that it leaves out. */
+export function fieldsOf(options: Source, option: keyof Source, losses: string[]): Record<string, string> | undefined {
+  try {
+    const values = options[option];
+    return values ? fit(values, option, losses) : undefined;
+  } catch {
+    losses.push(`${option} cannot be read: give a plain object`);
+    return { [DROPPED]: ANY_FIELD };
+  }
+}
+
+function fit(values: Values, option: keyof Source, losses: string[]): Record<string, string> {
+  const limit = LIMITS[option];
+  const fields: Field[] = [];
+  const dropped: string[] = [];
+  const drop = (name: string, why: string): void => {
+    dropped.push(name);
+    losses.push(`the field ${JSON.stringify(name.slice(0, 60))} of ${option} ${why}`);
+  };
+  let bytes = 0;
+  for (const name of Object.keys(values)) {
+    try {
+      const field = fieldOf(name, values[name], limit.bytes);
+      if (!field) continue;
+      fields.push(field);
+      bytes += field.bytes;
+    } catch {
+      drop(name, "cannot be encoded: give valid text, under a short name without control characters");
+    }
+  }
+  const fits = (): boolean => {
+    if (dropped.length === 0) return fields.length <= limit.fields && bytes <= limit.bytes;
+    return fields.length < limit.fields && bytes + Buffer.byteLength(DROPPED + listOf(dropped, values)) <= limit.bytes;
+  };
+  if (!fits()) fields.sort((a, b) => a.bytes - b.bytes || (a.name < b.name ? 1 : -1));
+  while (!fits()) {
+    const largest = fields.pop() as Field; // the list of names alone always fits
+    bytes -= largest.bytes;
+    drop(largest.name, `does not fit: send up to ${limit.fields} fields and ${limit.bytes} bytes`);
+  }
+  const result: Record<string, string> = {};
+  for (const { name, text } of fields) result[name] = text;
+  if (dropped.length > 0) result[DROPPED] = listOf(dropped, values);
+  return result;
+}
+
+/** Returns undefined for no value, and throws for an unusable one. */
+function fieldOf(name: string, value: Values[string], maxBytes: number): Field | undefined {
+  if (value === null || value === undefined) return undefined;
+  const text = typeof value === "object" && isDate(value) ? value.toISOString() : String(value);
+  if (!isName(name, maxBytes) || !isEncodable(text)) throw new TypeError("Spex would refuse the field");
+  return { name, text, bytes: Buffer.byteLength(name) + Buffer.byteLength(text) };
+}
+
+function listOf(names: string[], values: Values): string {
+  if (Object.hasOwn(values, DROPPED)) return ANY_FIELD; // the caller's own list is replaced
+  if (names.some((name) => name === "" || name.includes(","))) return ANY_FIELD;
+  const list = names.toSorted().join(",");
+  return isName(list, MAX_DROPPED_BYTES) ? list : ANY_FIELD;
+}
