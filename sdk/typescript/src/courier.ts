@@ -1,3 +1,4 @@
+import { resolve } from "node:path";
 import { now } from "./clock.js";
 import { Delivery } from "./delivery.js";
 import { type Entry, isStep, Queue } from "./queue.js";
@@ -12,6 +13,7 @@ const ON_DISK_WAIT_MS = 1000;
 export class Courier {
   readonly transport: Transport;
   readonly queue: Queue;
+  readonly #onDiskWaitMs: number;
   /** Is unset while the client is closed. */
   #delivery?: Delivery;
   #exitHasFailed = false;
@@ -21,7 +23,11 @@ export class Courier {
     options: Options,
     private readonly report: (error: SpexError) => void,
   ) {
-    const directory = options.directory ?? process.env.SPEX_QUEUE_DIR;
+    const usual = process.env.SPEX_QUEUE_DIR;
+    const directory = options.directory ?? usual;
+    // spex dev sends what its command leaves in SPEX_QUEUE_DIR, but knows of no other directory.
+    const isElsewhere = usual && directory && resolve(usual) !== resolve(directory);
+    this.#onDiskWaitMs = isElsewhere ? WAIT_MS : ON_DISK_WAIT_MS;
     this.transport = new Transport(options, Boolean(directory));
     this.queue = new Queue(namespace, directory, options.maxBytes ?? 32 << 20, report);
     this.wake();
@@ -83,7 +89,8 @@ export class Courier {
     const isIdle = this.queue.entries.size === 0 && !this.queue.isRecovering;
     if (isIdle || this.#exitHasFailed) return;
     const onDisk = this.queue.isOnDisk;
-    const flushed = await this.flush(onDisk ? ON_DISK_WAIT_MS : WAIT_MS, () => onDisk && this.transport.isUnreachable);
+    const waitMs = onDisk ? this.#onDiskWaitMs : WAIT_MS;
+    const flushed = await this.flush(waitMs, () => onDisk && this.transport.isUnreachable);
     if (flushed) return;
     this.#exitHasFailed = true; // a handler that reports a further step must not hold up the exit for ever
     if (onDisk) this.report(new SpexError("TIMEOUT", "unsent steps stay in the directory until a client sends them"));

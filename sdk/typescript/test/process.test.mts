@@ -39,12 +39,17 @@ test("an exit does not retry steps that are on disk", async (t) => {
   assert.equal(readdirSync(directory).length, 1);
 });
 
-test("an exit leaves a silent server before a later timer fires", async (t) => {
+test("an exit gives a silent server a second, unless spex dev would not find the steps", async (t) => {
   const { url } = await record(() => 0);
-  const code = `${START}
-    spex.step("a", "pay");
-    process.once("beforeExit", () => setTimeout(() => console.log(process.listenerCount("beforeExit")), 1001));`;
-  assert.equal((await run(code, { SPEX_URL: url, SPEX_QUEUE_DIR: temporary(t) })).stdout, "0\n");
+  const directory = temporary(t);
+  // Timers fire in their order, however slow the machine is. A client that has given up has no listener.
+  const code = `new (await import("@spexio/client")).Spex(${JSON.stringify({ url, directory })}).step("a", "pay");
+    process.once("beforeExit", () => setTimeout(() => {
+      console.log(process.listenerCount("beforeExit") > 0 ? "waits" : "has given up");
+      process.exit();
+    }, 1001));`;
+  const [same, other] = await Promise.all([directory, temporary(t)].map((path) => run(code, { SPEX_QUEUE_DIR: path })));
+  assert.deepEqual([same?.stdout, other?.stdout], ["has given up\n", "waits\n"]);
 });
 
 test("an exit retries a step that is only in memory, also after close", async () => {
