@@ -31,6 +31,8 @@ type clientCall struct {
 	Adopt     string            `json:"adopt,omitempty"`
 	Time      time.Time         `json:"time,omitzero"`
 	Data      map[string]any    `json:"data,omitempty"`
+	Meta      map[string]string `json:"meta,omitempty"`
+	After     []string          `json:"after,omitempty"`
 	Headers   map[string]string `json:"headers,omitempty"`
 }
 

@@ -19,7 +19,9 @@ import (
 type faultyProxy struct {
 	addr string
 	// down makes every request fail.
-	down      atomic.Bool
+	down atomic.Bool
+	// maxBody, if it is set, is the size above which a request with steps gets status 413.
+	maxBody   atomic.Int64
 	requests  atomic.Int64
 	grpc, web *http.Transport
 }
@@ -69,6 +71,9 @@ func (p *faultyProxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
+	}
+	if limit := p.maxBody.Load(); limit > 0 && int64(len(body)) > limit {
+		return &http.Response{StatusCode: http.StatusRequestEntityTooLarge, Header: http.Header{}, Body: http.NoBody}, nil
 	}
 	send := func() (*http.Response, error) {
 		again := r.Clone(context.WithoutCancel(r.Context())) // it arrives even if its sender was killed

@@ -35,6 +35,10 @@ func TestClients(t *testing.T) {
 			scenarios["refusal"] = (*clientScene).refusal
 			scenarios["sibling"] = (*clientScene).sibling
 			scenarios["helpers"] = (*clientScene).helpers
+			scenarios["fields"] = (*clientScene).fields
+			scenarios["body-limit"] = (*clientScene).bodyLimit
+			scenarios["backlog"] = (*clientScene).backlog
+			scenarios["disabled"] = (*clientScene).disabled
 		}
 		for name, scenario := range scenarios {
 			t.Run(language+"/"+name, func(t *testing.T) {
@@ -306,4 +310,14 @@ func (s *clientScene) helpers() {
 	}
 	s.wantIn(d.do("verify", "bad", ""), `Action "ship"`)
 	s.wantIn(d.do("verify", "unknown", ""), "error")
+}
+
+func (s *clientScene) disabled() {
+	d := s.start("", "SPEX_DISABLED=1")
+	d.do("begin", "a", "sale")
+	s.wantIn(d.do("check", "a", "ship"), "unchecked")
+	s.wantIn(d.do("verify", "a", ""), "SPEX_DISABLED")
+	d.flush()
+	d.exit()
+	wantInstances(s.t, s.direct, nil)
 }
