@@ -7,7 +7,15 @@ import { ErrorLog } from "./log.js";
 import { BEGINNING, nameOf } from "./missing.js";
 import type { Entry } from "./queue.js";
 import { Scopes } from "./scopes.js";
-import { type BeginOptions, type Id, type Options, SpexError, type StepOptions, type Verdict } from "./types.js";
+import {
+  type BeginOptions,
+  type Id,
+  type Lenient,
+  type Options,
+  SpexError,
+  type StepOptions,
+  type Verdict,
+} from "./types.js";
 import { idOf, requestIdOf } from "./values.js";
 import { faultsOf } from "./verify.js";
 
@@ -33,12 +41,12 @@ export class Spex {
   }
 
   /** Reports that an instance begins, and returns the request id. It neither waits nor throws. */
-  begin(spec: string, id: Id, options?: BeginOptions): string {
+  begin(spec: string, id: Id, options?: Lenient<BeginOptions>): string {
     return this.#add(id, { spec }, options).requestId;
   }
 
   /** Reports a step, and returns its request id. It neither waits nor throws. */
-  step(id: Id, action: string, options?: StepOptions): string {
+  step(id: Id, action: string, options?: Lenient<StepOptions>): string {
     return this.#add(id, { action }, options).requestId;
   }
 
@@ -46,7 +54,7 @@ export class Spex {
    * Reports a step, and waits for its verdict. Spex stores a forbidden step too.
    * @throws SpexError if the step is refused or dropped. After "TIMEOUT" it is still queued: do not report it again.
    */
-  async check(id: Id, action: string, options: StepOptions & { timeoutMs?: number } = {}): Promise<Verdict> {
+  async check(id: Id, action: string, options: Lenient<StepOptions> & { timeoutMs?: number } = {}): Promise<Verdict> {
     const { entry } = this.#add(id, { action }, options);
     if (!entry) {
       return { conformance: "unchecked", explanation: DISABLED, state: "", revisable: false, uncheckedRules: [] };

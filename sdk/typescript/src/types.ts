@@ -28,19 +28,17 @@ export interface Options {
   onError?: (error: SpexError) => void;
 }
 
-type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
-
 interface EventOptions {
   /** The state afterwards. Default: the specification decides. */
   state?: string;
-  /** When it happened, as a Date or as text in RFC 3339. Default: now. */
-  time?: Date | string;
+  /** When it happened. Default: now. */
+  time?: Date;
   /** Spex stores one step for each request id of an instance. Default: a new UUIDv7. */
-  requestId?: Id;
+  requestId?: string;
   /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
   traceId?: string;
   /** The headers of the incoming message, for the trace in `traceparent` and the causes in `baggage`. */
-  headers?: Readonly<Record<string, HeaderValue>> | { get(name: string): HeaderValue } | readonly (string | object)[];
+  headers?: Readonly<Record<string, string | string[] | undefined>> | { get(name: string): string | null };
 }
 
 /** The details of a beginning. */
@@ -56,10 +54,22 @@ export interface StepOptions extends EventOptions {
   /** The version that the step gave the row of its instance. It orders steps, whatever their times say. */
   version?: number | bigint | string;
   /** The request ids of the steps that this step follows from. */
-  after?: readonly Id[];
+  after?: readonly string[];
   /** The specification with which Spex adopts the instance, if it began before you reported steps. */
   adopt?: string;
 }
+
+type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
+
+interface OtherForms {
+  time: string;
+  requestId: Id;
+  after: readonly Id[];
+  headers: Readonly<Record<string, HeaderValue>> | { get(name: string): HeaderValue } | readonly (string | object)[];
+}
+
+/** Options that may also have a time as text in RFC 3339, request ids as numbers, and headers as bytes or lists. */
+export type Lenient<T> = { [Name in keyof T]: T[Name] | (Name extends keyof OtherForms ? OtherForms[Name] : never) };
 
 /** What `outboxRow` takes in place of the settings of a client. */
 export interface RowOptions {
