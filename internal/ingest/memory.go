@@ -41,7 +41,7 @@ func (m memory) Recall(ctx context.Context) (memos []source.Memo, err error) {
 // Keep implements source.Memory.
 func (m memory) Keep(ctx context.Context, memo source.Memo) error {
 	req := &spexv1.SetMemoRequest{
-		Source: m.p.Mapping.Name, Specs: m.p.Mapping.Specs(), Memo: &spexv1.Memo{Key: memo.Key, Revision: memo.Revision, Content: memo.Content},
+		Source: m.p.Mapping.Name, Specs: m.p.specNames(), Memo: &spexv1.Memo{Key: memo.Key, Revision: memo.Revision, Content: memo.Content},
 	}
 	var resp *spexv1.SetMemoResponse
 	err := m.persist(ctx, func(ctx context.Context) (err error) {

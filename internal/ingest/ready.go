@@ -79,6 +79,10 @@ func (p *Pipeline) specNames() []string {
 	return p.ready.specs
 }
 
+// relays reports whether this copy works on a source that has steps. It then repeats a watermark that stands still, as behind an open
+// transaction: gates wait for a relay that runs, and fail for one that has stopped.
+func (p *Pipeline) relays() bool { return p.ready != nil && p.Counts().Source.LagUnit != "" }
+
 // start returns nil if the cluster can take the steps. Below its level, a step that is kept aside would accuse its instance.
 func (r *readySteps) start(ctx context.Context) error {
 	v, err := r.p.Cluster.Version(ctx)
@@ -204,7 +208,6 @@ func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest
 
 // Resume implements source.Receiver.
 func (p receiver) Resume(ctx context.Context, earlier string, ranBefore bool) error {
-	ranBefore = ranBefore || p.mark.found.GetEarlierUntil() != nil
 	wentBack := p.destination.wentBack() != 0 && p.destination.Since(earlier) == source.Behind
 	switch {
 	case earlier == "" && ranBefore:

@@ -123,7 +123,8 @@ func (w *watermark) keep(ctx context.Context) {
 		w.noteReadUntil(at)
 		w.sending.Lock()
 		// A copy that stands by has nothing to say, and must not overrule the one that works.
-		if w.failing || !at.Equal(w.sent) || w.hasNews() {
+		changed := !at.Equal(w.sent) || w.hasNews()
+		if w.failing || changed || w.relays() {
 			w.send(ctx, at)
 		}
 		w.sending.Unlock()

@@ -25,8 +25,9 @@ const (
 type lease struct {
 	session             *session
 	sink                source.Receiver
+	memory              source.Memory
 	holder, destination string
-	// seen is set once the row has had the destination.
+	// seen is set once the row has had the destination, and Spex remembers that.
 	seen bool
 	// held may be read by any goroutine.
 	held atomic.Bool
@@ -38,7 +39,7 @@ func (l *lease) renew(ctx context.Context) error {
 	switch {
 	case err != nil:
 	case destination == l.destination:
-		l.seen = true
+		err = l.remember(ctx)
 	case holder == l.holder:
 		l.held.Store(false)
 		err = l.redirect(ctx, destination)
@@ -77,13 +78,32 @@ func (l *lease) claim(ctx context.Context) (holder, destination string, err erro
 
 // redirect writes the destination into the row. Spex hears of a gap first, since the row is the only trace of it.
 func (l *lease) redirect(ctx context.Context, earlier string) error {
-	if err := l.sink.Resume(ctx, earlier, l.seen); err != nil {
+	memos, err := l.memory.Recall(ctx)
+	if err != nil {
+		return err
+	}
+	if err := l.sink.Resume(ctx, earlier, len(memos) > 0); err != nil {
 		return err
 	}
 	s := l.session
-	_, err := s.run(ctx, "update %s set step = %s where n = %d", s.quoted, s.literal(ownText+l.destination), ownRow)
-	l.seen = l.seen || err == nil
-	return err
+	_, err = s.run(ctx, "update %s set step = %s where n = %d", s.quoted, s.literal(ownText+l.destination), ownRow)
+	if err != nil {
+		return err
+	}
+	return l.remember(ctx)
+}
+
+// remember leaves a memo in Spex, by which a later run tells a truncated table from a new one.
+func (l *lease) remember(ctx context.Context) error {
+	if l.seen {
+		return nil
+	}
+	err := l.memory.Keep(ctx, source.Memo{Key: "table", Revision: 1, Content: []byte(l.session.name)})
+	if err != nil && !errors.Is(err, source.ErrSuperseded) {
+		return err
+	}
+	l.seen = true
+	return nil
 }
 
 // release lets another copy take over at once. If that fails, the lease ends by itself.

@@ -69,7 +69,7 @@ type relay struct {
 	options source.Options
 }
 
-// New returns the source, which has no connection yet. Its sink must be a source.Receiver.
+// New returns the source, which has no connection yet. It needs a source.Memory, and a source.Receiver as its sink.
 func New(c Config, o source.Options) source.Source { return relay{c, o} }
 
 // Read implements source.Source.
@@ -85,7 +85,7 @@ func (r relay) Read(ctx context.Context, into source.Sink) error {
 		return rd.look(ctx)
 	}
 	rd.health = &health{sink: sink}
-	rd.lease = &lease{session: table.session(), sink: sink, holder: uuid.NewString(), destination: r.options.Destination.String()}
+	rd.lease = &lease{session: table.session(), sink: sink, memory: r.options.Memory, holder: uuid.NewString(), destination: r.options.Destination.String()}
 	defer rd.lease.session.close()
 	if err := rd.session.checkRights(ctx); errors.As(err, new(mistake)) && !r.config.Patient {
 		return err

@@ -21,6 +21,6 @@ type Receiver interface {
 	// Missing takes what can be read of malformed steps. It returns when Spex has marked their instances.
 	Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error
 	// Resume says that the source has kept the name of another Destination, or none. It returns when Spex knows of the gap, if
-	// there is one. ranBefore is set if the source knows that it once had the present name.
+	// there is one. ranBefore is set if the source has delivered to this Spex before.
 	Resume(ctx context.Context, earlier string, ranBefore bool) error
 }

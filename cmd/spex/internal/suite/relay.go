@@ -35,7 +35,7 @@ func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay
 	}
 	r := &relay{ended: make(chan struct{})}
 	r.pipeline, err = ingest.New(ingest.Options{
-		Mapping: m, Namespace: a.Namespace(), Cluster: c, Relaying: c, SetWatermark: c.SetWatermark,
+		Mapping: m, Namespace: a.Namespace(), Cluster: c, Relaying: c, Memos: c, SetWatermark: c.SetWatermark,
 		Log: slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {

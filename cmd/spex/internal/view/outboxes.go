@@ -51,8 +51,10 @@ func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder, spec string, waiti
 		switch {
 		case behind == "":
 			return nil
+		case len(resp.GetFailures()) > 0 && waited >= noteAfter:
+			return &client.PartialError{Failures: resp.GetFailures()}
 		case waited >= settle.Longest:
-			return fmt.Errorf("the source %q still has steps after %s: look at its relay, and at the clock of its database", behind, waited)
+			return fmt.Errorf("the source %q still has steps after %s: look at its relay, at open transactions, and at the clock of its database", behind, waited)
 		case waited == noteAfter:
 			a.Notef("waiting for the steps in the source %q", behind)
 		}
