@@ -3,24 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import atexit
-import logging
 import os
-import time
 from collections.abc import Callable, Mapping
 from concurrent import futures
-from multiprocessing import util as process_hooks
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ._clock import uuid7
+from ._clock import loop_clock_is_fake, timestamp, uuid7
 from ._context import sender_of, with_cause
-from ._delivery import Delivery
-from ._encoding import encode, text
-from ._missing import name_of
+from ._courier import Courier
+from ._encoding import BEGINNING, add_options, to_json
+from ._log import ErrorLog
 from ._queue import Entry, Queue
+from ._scopes import Scopes
 from ._transport import Endpoints
 from ._types import BeginOptions, Id, SpexError, Stats, StepOptions, Verdict
+from ._values import request_id_of
 from ._verify import faults_of
 
 if TYPE_CHECKING:
@@ -28,15 +27,14 @@ if TYPE_CHECKING:
 
 WAIT = 5.0
 NO_VERDICT = "Spex has not answered in time, and the step stays in the queue"
-
-_log = logging.getLogger("spex")
-_open_clients: set[Spex] = set()
+DISABLED = "nothing was checked, since SPEX_DISABLED is set"
 
 
 class Spex:
     """Reports steps to Spex. One client serves all threads, event loops and forked children of a process.
 
     The constructor raises for wrong options or an unusable directory, but does not need Spex to be available.
+    If SPEX_DISABLED is 1 or true, the client reports nothing.
 
     Args:
         url: The HTTP addresses of nodes, separated by commas. Default: SPEX_URL, or http://127.0.0.1:7380.
@@ -46,8 +44,8 @@ class Spex:
         token: Default: the content of SPEX_TOKEN_FILE, or SPEX_TOKEN.
         ca, cert, key: PEM files for TLS. Default: SPEX_CA, SPEX_CERT and SPEX_KEY.
         service, release, replica: Who takes the steps. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES.
-        on_error: Hears of outages, and of refused and dropped steps, in the client's thread. Default: a warning of
-            the logger "spex" for each reason, once a minute.
+        on_error: Hears of outages, of refused and dropped steps, and of dropped fields, in any thread. Default: a
+            warning of the logger "spex" for each reason, once a minute.
     """
 
     def __init__(
@@ -66,12 +64,16 @@ class Spex:
         replica: str | None = None,
         on_error: Callable[[SpexError], object] | None = None,
     ) -> None:
-        self._endpoints = Endpoints(url, token, ca, cert, key)
         self._namespace = namespace or os.getenv("SPEX_NAMESPACE") or "default"
         self._sender = sender_of(service, release, replica)
         self._max_bytes = max_bytes
-        self._on_error = on_error
-        self._warned_at: dict[str, float] = {}
+        self._errors = ErrorLog(on_error)
+        self._scopes = Scopes()
+        self._couriers: dict[int, Courier] = {}  # by process id
+        self._disabled = os.getenv("SPEX_DISABLED", "").lower() in ("1", "true")
+        if self._disabled:
+            return
+        self._endpoints = Endpoints(url, token, ca, cert, key)
         if directory is None:
             directory = os.getenv("SPEX_QUEUE_DIR")
         self._directory = Path(directory).absolute() if directory else None
@@ -79,11 +81,7 @@ class Spex:
             self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             if not os.access(self._directory, os.W_OK):
                 raise PermissionError(f"cannot write to {self._directory}: give Spex another directory")
-        self._reset()
-        with self._queue.lock:
-            self._queue.recover(at_start=True)
-            self._delivery.wake()
-        _open_clients.add(self)
+            self._courier()  # it sends what earlier processes have left
 
     def begin(self, spec: str, id: Id, **options: Unpack[BeginOptions]) -> str:
         """Report that an instance begins, and return the request id. It neither waits nor raises."""
@@ -98,56 +96,67 @@ class Spex:
 
         Raises SpexError if the step is refused or dropped. After "TIMEOUT" it is still queued: do not report it again.
         """
-        try:
-            return self._ask(id, action, options).result(timeout)
-        except futures.TimeoutError:
-            raise SpexError("TIMEOUT", NO_VERDICT) from None
+        return self._result(self._ask(id, action, options), timeout)
 
     async def acheck(self, id: Id, action: str, *, timeout: float = WAIT, **options: Unpack[StepOptions]) -> Verdict:
         """Do the same as `check`, without blocking the event loop."""
+        verdict = self._ask(id, action, options)
+        if self._disabled:
+            return verdict.result()
+        if loop_clock_is_fake() or self._courier().delivery.lacks_thread:
+            return await asyncio.to_thread(self._result, verdict, timeout)
         try:
-            return await asyncio.wait_for(asyncio.wrap_future(self._ask(id, action, options)), timeout)
+            return await asyncio.wait_for(asyncio.wrap_future(verdict), timeout)
         except asyncio.TimeoutError:
             raise SpexError("TIMEOUT", NO_VERDICT) from None
 
     def verify(self, id: Id, *more: Id) -> None:
         """For tests: raise AssertionError unless each instance exists, was checked and has no deviation."""
         __tracebackhide__ = True  # pytest shows the caller instead
+        if self._disabled:
+            raise AssertionError(f"{DISABLED}: unset it, and run the tests under 'spex dev'")
+        courier = self._courier()
         lines = [] if self.flush() else ["steps have not reached Spex: run the tests under 'spex dev'"]
-        with self._queue.lock:
-            gave_up = self._queue.dropped + self._queue.refused > 0
-        for name in map(text, (id, *more)):
-            faults = faults_of(self._delivery.new_transport(), self._namespace, name, gave_up)
+        with courier.queue.lock:
+            gave_up = courier.queue.dropped + courier.queue.refused > 0
+        for name in map(self._scopes.apply, (id, *more)):
+            faults = faults_of(courier.delivery.new_transport(), self._namespace, name, gave_up)
             lines += [f"{name}: {fault}" for fault in faults]
         if lines:
             raise AssertionError("\n".join(lines))
 
-    def baggage(self, id: Id, request_id: str, incoming: str = "") -> str:
+    def baggage(self, id: Id, request_id: Id, incoming: str = "") -> str:
         """Return the `baggage` header for a message that follows from a step, with the rest of an incoming header."""
-        return with_cause(incoming, self._namespace, text(id), request_id)
+        return with_cause(incoming, self._namespace, self._scopes.apply(id), request_id_of(request_id))
+
+    def scope(self, name: str = "") -> AbstractContextManager[None]:
+        """For a test whose ids repeat those of other tests: give the ids of all threads a unique suffix meanwhile.
+
+        The suffix has the name, so that a deviation shows its test.
+        """
+        return self._scopes.open(name)
 
     @property
     def stats(self) -> Stats:
         """The numbers to monitor."""
-        with self._queue.lock:
-            return Stats(waiting=len(self._queue.entries), dropped=self._queue.dropped)
+        courier = self._couriers.get(os.getpid())
+        if courier is None:
+            return Stats(waiting=0, dropped=0)
+        queue = courier.queue
+        with queue.lock:
+            return Stats(waiting=len(queue.entries), dropped=queue.dropped, dropped_fields=queue.dropped_fields)
 
     def flush(self, timeout: float = WAIT) -> bool:
         """Wait until Spex has answered for all steps so far. Return False if the seconds run out."""
-        return self._delivery.flush(timeout)
+        return self._disabled or self._courier().delivery.flush(timeout)
 
     def close(self, timeout: float = WAIT) -> bool:
-        """Flush, and stop the client. The end of the process does this too. Unsent steps stay in the directory."""
-        flushed = self.flush(timeout)
-        _open_clients.discard(self)
-        with self._queue.lock:
-            self._delivery.stopped.set()
-            self._queue.seal()
-            lost = sum(not entry.segment for entry in self._queue.entries if not entry.is_name)
-        self._delivery.report_errors()
-        if lost:
-            self._report(SpexError("TIMEOUT", f"{lost} unsent steps are lost: give the client a directory"))
-        return flushed
+        """Flush, and stop the client. The end of the process does this too. Unsent steps stay in the directory.
+
+        A later step starts the client again.
+        """
+        courier = self._couriers.get(os.getpid())
+        return courier is None or courier.close(timeout)
 
     def __enter__(self) -> Spex:
         return self
@@ -155,10 +164,30 @@ class Spex:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _reset(self) -> None:
-        """Make what belongs to one process. After a fork, the parent sends the steps that were waiting."""
-        self._queue = Queue(self._namespace, self._directory, self._max_bytes)
-        self._delivery = Delivery(self._queue, self._endpoints, self._report)
+    def _courier(self) -> Courier:
+        """Return the courier of this process.
+
+        A hook for forks could not make it: uWSGI runs no hooks, and gevent replaces locks and threads after them.
+        """
+        pid = os.getpid()
+        courier = self._couriers.get(pid)
+        if courier is not None:
+            return courier
+        new = Courier(Queue(self._namespace, self._directory, self._max_bytes), self._endpoints, self._errors.report)
+        courier = self._couriers.setdefault(pid, new)  # another thread may have been faster
+        if courier is new:
+            self._couriers = {pid: courier}  # a child may get the id of an ancestor that has ended
+            courier.start()
+        return courier
+
+    def _result(self, verdict: futures.Future[Verdict], timeout: float) -> Verdict:
+        if not verdict.done() and self._courier().delivery.lacks_thread:
+            self.flush(timeout)
+            timeout = 0
+        try:
+            return verdict.result(timeout)
+        except futures.TimeoutError:
+            raise SpexError("TIMEOUT", NO_VERDICT) from None
 
     def _ask(self, id: Id, action: str, options: StepOptions) -> futures.Future[Verdict]:
         verdict: futures.Future[Verdict] = futures.Future()
@@ -170,60 +199,36 @@ class Spex:
         self, id: Id, step: dict[str, Any], options: Mapping[str, Any], verdict: futures.Future[Verdict] | None = None
     ) -> str:
         step["request_id"] = uuid7()
+        step["event_time"] = timestamp()
         step["namespace"] = self._namespace
         if self._sender:
             step["sender"] = self._sender
         entry = Entry("", b"", verdict)
-        closed = self._delivery.stopped.is_set()
-        fault = "the client is closed" if closed else None
+        fault = None
+        losses: list[str] = []
         try:
             if id is None:
                 raise TypeError("its id is None")
-            step["id"] = text(id)
+            step["id"] = self._scopes.apply(id)
             entry.instance = f"{self._namespace}/{step['id']}"
-            entry.line = encode(step, options)
+            losses = add_options(step, options, self._namespace)
+            if "spec" not in step and "after" not in step:
+                step["after"] = [BEGINNING]
+            entry.line = to_json(step).encode()
         except Exception as error:
             fault = f"it cannot be encoded: {error!r}"
-        queue = self._queue
-        with queue.lock:
-            fault = fault or queue.add(entry)
-            if fault:
-                queue.note_missing(name_of(step, options))
-                queue.drop(entry, fault)
-            self._delivery.wake(verdict is not None)
-        if closed:
-            self._delivery.tell_after_close()
-            self._delivery.report_errors()
+        if not self._disabled:
+            courier = self._courier()
+            if losses:
+                self._count_losses(courier.queue, entry, losses)
+            courier.add(entry, fault, step)
+        elif verdict:
+            verdict.set_result(Verdict("unchecked", DISABLED, state="", revisable=False, unchecked_rules=[]))
         return str(step["request_id"])
 
-    def _report(self, error: SpexError) -> None:
-        try:
-            if self._on_error:
-                self._on_error(error)
-            elif time.time() - self._warned_at.get(error.reason, 0) >= 60:
-                self._warned_at[error.reason] = time.time()
-                _log.warning("spex: %s", error)
-        except Exception:
-            _log.exception("on_error has failed for: %s", error)
-
-
-@atexit.register
-def _close_all() -> None:
-    for client in list(_open_clients):
-        client.close()
-
-
-def _reset_all() -> None:
-    for client in _open_clients:
-        client._reset()
-
-
-def _close_with_worker(_: object = None) -> None:
-    """The workers of multiprocessing end without atexit."""
-    process_hooks.Finalize(None, _close_all, exitpriority=0)
-
-
-_close_with_worker()
-process_hooks.register_after_fork(Spex, _close_with_worker)
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_reset_all)
+    def _count_losses(self, queue: Queue, entry: Entry, losses: list[str]) -> None:
+        with queue.lock:
+            queue.dropped_fields += len(losses)
+            error = self._errors.error_for_losses(entry.instance, losses)
+            if error:
+                queue.errors.append(error)

@@ -4,9 +4,11 @@ import os
 import re
 import socket
 import sys
+from contextlib import suppress
+from typing import Any
 from urllib.parse import quote, unquote
 
-from ._types import Headers
+from ._values import text
 
 MAX_CAUSES = 16
 
@@ -27,7 +29,14 @@ def sender_of(service: str | None, release: str | None, replica: str | None) -> 
         replica = replica or attributes.get(name)
     if not (service or release or replica):
         return {}
-    return {"service": service, "release": release, "replica": replica or socket.gethostname()}
+    return {"service": _label(service), "release": _label(release), "replica": _label(replica or socket.gethostname())}
+
+
+def _label(value: object) -> str:
+    """Return a part of a sender as valid text, since Spex would refuse every step otherwise."""
+    with suppress(Exception):
+        return text(value).encode(errors="replace").decode()
+    return ""
 
 
 def this_process() -> str:
@@ -36,15 +45,41 @@ def this_process() -> str:
     return _processes.get(pid) or _processes.setdefault(pid, os.urandom(4).hex())
 
 
-def trace_of(headers: Headers | None) -> str | None:
-    """Return the trace of the active span, or else that of the headers."""
-    current_span = getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)
-    active = current_span().get_span_context().trace_id if current_span else 0
-    if active:
-        return f"{active:032x}"
-    if headers is None:
+def header_of(headers: object, name: str) -> str:
+    """Return a header from a mapping or a list of pairs. Names and values may be bytes, and values may be lists."""
+    source: Any = headers
+    if hasattr(source, "get"):
+        value = source.get(name)
+        if value is None and type(source) is dict:
+            value = source.get(name.encode())
+    elif isinstance(source, list | tuple):
+        value = [value for key, value in source if _header_text(key).lower() == name]
+    else:
+        raise TypeError("give a mapping, or a list of pairs")
+    return _header_text(value)
+
+
+def _header_text(value: object) -> str:
+    if isinstance(value, list | tuple):
+        return ",".join(map(_header_text, value))
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value).decode(errors="replace")
+    return "" if value is None else str(value)
+
+
+def active_trace() -> str | None:
+    """Return the trace of the active span of OpenTelemetry."""
+    tracing = sys.modules.get("opentelemetry.trace")
+    try:
+        active = tracing.get_current_span().get_span_context().trace_id if tracing else 0
+        return f"{active:032x}" if active else None
+    except Exception:  # the module is half imported, or a test has replaced it
         return None
-    match = re.match(r"..-(?!0{32})([0-9a-f]{32})-", headers.get("traceparent") or "")
+
+
+def trace_of(traceparent: str) -> str | None:
+    """Return the trace in a header."""
+    match = re.match(r"..-(?!0{32})([0-9a-f]{32})-", traceparent)
     return match[1] if match else None
 
 
@@ -59,9 +94,9 @@ def _instance(encoded: str) -> tuple[str, str]:
     return unquote(namespace or "default"), unquote(id)
 
 
-def causes_of(headers: Headers, namespace: str, id: str) -> list[str]:
-    """Return the causes that headers name for an instance, without those for which Spex would refuse the step."""
-    causes = _causes_in(headers.get("baggage") or "")
+def causes_of(baggage: str, namespace: str, id: str) -> list[str]:
+    """Return the causes that baggage names for an instance, without those for which Spex would refuse the step."""
+    causes = _causes_in(baggage)
     requests = dict.fromkeys(unquote(request) for of, request in causes if _instance(of) == (namespace, id))
     return [request for request in requests if request.isprintable() and 0 < len(request.encode()) <= 128][:MAX_CAUSES]
 

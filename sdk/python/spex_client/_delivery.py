@@ -2,19 +2,23 @@
 
 An instance whose step must be repeated moves to the retry lane, which tries one node after the other. The main lane
 follows it to a node that takes such a step. So the client leaves a node that is cut off, but not for a dead shard.
+Where no thread can run, the caller of `flush` does the work of both lanes.
 """
 
+import json
+import math
+import os
 import random
 import threading
-import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, suppress
 from typing import Any
 
+from ._clock import monotonic
 from ._context import this_process
-from ._missing import name_of_refused, request_of
+from ._hosts import may_start_threads
+from ._missing import name_of, name_of_refused, request_of
 from ._queue import Entry, Queue
-from ._transport import Endpoints, Transport, error_of
+from ._transport import TOO_LARGE, Endpoints, Transport, error_of
 from ._types import SpexError, Verdict
 
 LINGER = 0.02
@@ -46,12 +50,16 @@ class Delivery:
         self._endpoints = endpoints
         self._transport = Transport(endpoints)
         self._report = report
-        self._changed = threading.Condition(queue.lock)  # guards the next five fields
+        self._pid = os.getpid()
+        self._batch_bytes = BATCH_BYTES  # status 413 lowers it
+        self._changed = threading.Condition(queue.lock)  # guards the next six fields
         self._unstarted = [self._run, self._run_retries]
         self._retrying: set[str] = set()  # the instances of the retry lane
         self._idle = False
         self._urgent = False
-        self._telling = False  # whether the thread of tell_after_close runs
+        self._failures = 0  # the rounds of the main lane that have failed in a row
+        self.lacks_thread = True  # whether the main lane has none
+        self._has_work = threading.Condition(queue.lock)
         self._has_retries = threading.Condition(queue.lock)
         self.stopped = threading.Event()
 
@@ -61,32 +69,32 @@ class Delivery:
 
     def wake(self, urgent: bool = False) -> None:
         """Have new entries sent soon, or at once. The caller holds the lock of the queue."""
-        if self._unstarted:
-            with suppress(RuntimeError):  # the interpreter ends, or has too many threads
-                while self._unstarted:
-                    threading.Thread(target=self._unstarted[0], name="spex", daemon=True).start()
-                    del self._unstarted[0]
+        if self._unstarted and not self.stopped.is_set() and may_start_threads():
+            self._start_threads()
         if urgent or self._idle:
             self._urgent |= urgent
             self._idle = False
-            self._changed.notify_all()
+            self._has_work.notify()
 
-    def flush(self, timeout: float) -> bool:
-        end = time.monotonic() + timeout
+    def flush(self, timeout: float, patient: bool = True) -> bool:
+        """Wait for the entries so far, and for the backlog. Unless patient, give up once Spex is unreachable."""
+        end = monotonic() + timeout
+        queue = self._queue
         with self._changed:
-            if not self._wait_for(list(self._queue.entries), end):
+            if self.lacks_thread:
+                self._failures = 0  # nothing has tried since the last call
+            entries = list(queue.entries)
+            if queue.backlog.next_name:
+                self.wake(urgent=True)
+            while queue.backlog.next_name:
+                if not self._wait(end, patient):
+                    return False
+            entries += [entry for entry in queue.entries if entry.recovered]
+            if not self._wait_for(entries, end, patient):
                 return False
-            self._queue.note_dropped()
+            queue.note_dropped()
             # A refusal may have added a name.
-            return self._wait_for([entry for entry in self._queue.entries if not entry.is_step], end)
-
-    def tell_after_close(self) -> None:
-        """Try once to tell Spex of the dropped steps. The end of the process waits for that."""
-        with self._changed, suppress(RuntimeError):  # the interpreter ends, or has too many threads
-            self._queue.note_dropped()
-            if not self._telling:
-                threading.Thread(target=self._run_after_close, name="spex", daemon=False).start()
-                self._telling = True
+            return self._wait_for([entry for entry in queue.entries if not entry.is_step], end, patient)
 
     def report_errors(self) -> None:
         with self._changed:
@@ -95,35 +103,98 @@ class Delivery:
         for error in errors:
             self._report(error)
 
-    def _wait_for(self, entries: list[Entry], end: float) -> bool:
+    def _wait_for(self, entries: list[Entry], end: float, patient: bool) -> bool:
         if entries:
             self.wake(urgent=True)
         while entries:
             if entries[-1] not in self._queue.entries:
                 entries.pop()
-            elif self.stopped.is_set() or not self._changed.wait(end - time.monotonic()):
+            elif not self._wait(end, patient):
                 return False
         return True
 
+    def _wait(self, end: float, patient: bool) -> bool:
+        """Wait for a change, or return False if there is no point in that. The caller holds the lock of the queue."""
+        # Each node gets a try, after one failure that may come from an old connection.
+        unreachable = self._failures > len(self._endpoints.urls)
+        hopeless = self.stopped.is_set() or (unreachable and not patient)
+        if hopeless or monotonic() >= end:
+            return False
+        if self.lacks_thread:
+            self._work_in_caller(end)
+        else:
+            self._changed.wait(end - monotonic())
+        return True
+
+    def _work_in_caller(self, end: float) -> None:
+        if self._failures or self._retrying:
+            self._changed.wait(min(LINGER * (1 + self._failures), end - monotonic()))
+        if self._retrying:
+            self._retrying.clear()
+            self._transport.node += 1
+        self._transport.deadline = end
+        self._work()
+        self._transport.deadline = math.inf
+        self._transport.close()  # a forked child must not inherit the connection
+        if not self._queue.entries:
+            self._queue.seal()
+
+    def _start_threads(self) -> None:
+        while self._unstarted:
+            lane = self._unstarted.pop(0)
+            self.lacks_thread = self._run in self._unstarted  # a signal handler may report a step during the start
+            try:
+                threading.Thread(target=lane, name="spex", daemon=True).start()
+            except RuntimeError:  # the interpreter ends, or has too many threads
+                self._unstarted.insert(0, lane)
+                self.lacks_thread = self._run in self._unstarted
+                return
+
+    def _goes_on(self, lane: Callable[[], None]) -> bool:
+        """Say whether the thread of a lane is still needed. If not, the next step starts a new thread."""
+        if self._is_inherited():
+            return False
+        with self._changed:
+            if not self.stopped.is_set():
+                return True
+            if lane == self._run:
+                self._transport.close()
+                self.lacks_thread = True
+            self._unstarted.append(lane)
+            return False
+
+    def _is_inherited(self) -> bool:
+        """The threads of gevent survive a fork. In the child, they must leave the parent's files and sockets alone."""
+        return os.getpid() != self._pid
+
     def _run(self) -> None:
         pause = LINGER
-        next_recovery = 0.0
-        while not self.stopped.is_set():
-            failed = True
-            try:
-                self._round(self._await_entries(), may_hurry=pause == LINGER)
-                failed = False
-                if time.monotonic() > next_recovery:
-                    next_recovery = time.monotonic() + MAX_PAUSE
-                    with self._changed:
-                        self._queue.recover(at_start=False)
-            except Exception as error:  # the thread must outlive any response
-                self._report(_as_spex_error(error))
-            self.report_errors()
-            pause = min(2 * pause, MAX_PAUSE) if failed else LINGER
-            if failed:
+        while self._goes_on(self._run):
+            self._await_entries()
+            if self.stopped.is_set() or self._is_inherited():
+                continue
+            self._work()
+            pause = min(2 * pause, MAX_PAUSE) if self._failures else LINGER
+            if self._failures:
                 self._rest(pause)
-        self._transport.close()
+
+    def _work(self) -> None:
+        """Make one round of the main lane."""
+        failures = 0
+        try:
+            with self._changed:
+                self._queue.seal(only_if_due=True)
+                entries = self._queue.due(self._retrying)
+            self._round(entries, may_hurry=not self._failures)
+        except Exception as error:  # the thread must outlive any response
+            if self._is_inherited():
+                return
+            failures = self._failures + 1
+            self._report(_as_spex_error(error))
+        self.report_errors()
+        with self._changed:
+            self._failures = failures
+            self._changed.notify_all()
 
     def _round(self, entries: list[Entry], may_hurry: bool) -> None:
         """Try each entry of the main lane once. A name goes between the earlier and the later steps of its instance."""
@@ -143,21 +214,6 @@ class Delivery:
         finally:
             send(later)
 
-    def _run_after_close(self) -> None:
-        failed = False
-        while True:
-            with self._changed:
-                self._queue.seal()
-                notes = [entry for entry in self._queue.entries if not entry.is_step]
-                if failed or not notes:
-                    self._telling = False
-                    return
-            try:
-                with closing(self.new_transport()) as transport:
-                    self._tell(transport, notes)
-            except Exception:  # the handler has heard of the drop
-                failed = True
-
     def _hand_over(self, instances: set[str]) -> None:
         if instances:
             with self._changed:
@@ -165,7 +221,7 @@ class Delivery:
                 self._has_retries.notify()
 
     def _run_retries(self) -> None:
-        while not self.stopped.is_set():
+        while self._goes_on(self._run_retries):
             with self._changed:
                 self._has_retries.wait_for(lambda: self._retrying, MAX_PAUSE)
             transport = Transport(self._endpoints, self._transport.node + 1)
@@ -184,6 +240,7 @@ class Delivery:
         with self._changed:
             instances = set(self._retrying)
             entries = [entry for entry in self._queue.entries if entry.instance in instances]
+        entries.sort(key=lambda entry: not entry.recovered)
         blocked: set[str] = set()
         earlier, _, _ = _split(entries)  # the main lane sends the rest
         for batch in self._batches(earlier, blocked):
@@ -198,31 +255,33 @@ class Delivery:
 
     def _rest(self, pause: float) -> bool:
         """Wait for about so many seconds. Return False if the client was closed."""
-        return not self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5))
+        return not self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5)) and not self._is_inherited()
 
-    def _await_entries(self) -> list[Entry]:
+    def _await_entries(self) -> None:
         with self._changed:
+            if self._queue.can_recover:
+                return
             self._idle = all(entry.instance in self._retrying for entry in list(self._queue.entries))
-            self._changed.wait_for(lambda: not self._idle, MAX_PAUSE)
-            self._changed.wait_for(lambda: self._urgent, LINGER)
+            if self._idle:
+                self._has_work.wait(MAX_PAUSE)
+            if not self._urgent:
+                self._has_work.wait(LINGER)
             self._urgent = False
-            self._queue.seal(only_if_due=True)
-            return [entry for entry in list(self._queue.entries) if entry.instance not in self._retrying]
 
     def _batches(self, entries: list[Entry], blocked: set[str]) -> Iterator[list[Entry]]:
         """Yield the steps of instances that are not blocked."""
         batch: list[Entry] = []
         size = 0
         for entry in entries:
-            if batch and entry.segment is not batch[-1].segment and _process_of(entry) != _process_of(batch[-1]):
-                yield batch  # a request names one process
+            if batch and (size + len(entry.line) > self._batch_bytes or _differ_in_process(entry, batch[-1])):
+                yield batch
                 batch = []
                 size = 0
             if entry.instance in blocked or entry not in self._queue.entries:
                 continue
             batch.append(entry)
             size += len(entry.line)
-            if len(batch) >= BATCH_STEPS or size >= BATCH_BYTES:
+            if len(batch) >= BATCH_STEPS:
                 yield batch
                 batch = []
                 size = 0
@@ -232,15 +291,21 @@ class Delivery:
     def _tell(self, transport: Transport, notes: list[Entry]) -> None:
         """Send counts and names, apart from the steps, which must not fail with them."""
         for count in (note for note in notes if not note.is_name):
-            _post(transport, b'{"dropped":[%b]}' % count.line, [count])
+            self._post(transport, b'{"dropped":[%b]}' % count.line, [count])
             self._remove([count])
         for names in self._batches([note for note in notes if note.is_name], set()):
             try:
-                _post(transport, request_of(name.line for name in names), names)
+                self._post(transport, request_of(name.line for name in names), names)
             except SpexError as error:
-                if error.reason not in FINAL:
+                if error.reason == TOO_LARGE and len(names) > 1:
+                    self._tell(transport, names)
+                elif error.reason == TOO_LARGE:
+                    self._report(SpexError("DROPPED", f"the name of a dropped step is lost, since {error}"))
+                elif error.reason in FINAL:
+                    advice = f"Spex takes no names of dropped steps, so upgrade it: {error}"
+                    self._report(SpexError(error.reason, advice))
+                else:
                     raise
-                self._report(SpexError(error.reason, f"Spex takes no names of dropped steps, so upgrade it: {error}"))
             self._remove(names)
 
     def _remove(self, entries: list[Entry]) -> None:
@@ -263,7 +328,18 @@ class Delivery:
         """Make one request. The steps that Spex has skipped behind a refused one stay in the queue."""
         brief = b"false" if any(entry.verdict for entry in batch) else b"true"
         body = b'{"brief":%b,"transitions":[%b]}' % (brief, b",".join(entry.line for entry in batch))
-        results = _post(transport, body, batch, hurried)
+        try:
+            results = self._post(transport, body, batch, hurried)
+        except SpexError as failure:
+            if failure.reason != TOO_LARGE:
+                raise
+            if len(batch) == 1:
+                with self._changed:
+                    self._queue.note_missing(name_of(json.loads(batch[0].line)))
+                    self._queue.drop(batch[0], f"{failure}: raise the limit of the proxy")
+            for part in self._batches(batch, blocked):
+                self._send(transport, part, blocked, hurried)
+            return
         refused: set[str] = set()
         with self._changed:
             for entry, result in zip(batch, results, strict=True):
@@ -281,6 +357,28 @@ class Delivery:
                     entry.verdict.set_result(_verdict_of(result["response"]))
                 self._queue.remove(entry)
             self._changed.notify_all()
+
+    def _post(
+        self, transport: Transport, body: bytes, batch: list[Entry], hurried: bool = False
+    ) -> list[dict[str, Any]]:
+        """Return a result for each step of a batch. Status 413 halves the next batches, which grow again slowly."""
+        self._refuse_if_inherited()
+        try:
+            results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0])).get("results")
+        except SpexError as error:
+            if error.reason == TOO_LARGE:
+                self._batch_bytes = sum(len(entry.line) for entry in batch) // 2
+            raise
+        self._refuse_if_inherited()
+        if not isinstance(results, list) or len(results) != (len(batch) if batch[0].is_step else 0):
+            raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
+        self._batch_bytes = min(self._batch_bytes + self._batch_bytes // 64 + 1, BATCH_BYTES)
+        self._failures = 0
+        return results
+
+    def _refuse_if_inherited(self) -> None:
+        if self._is_inherited():
+            raise SpexError("INTERNAL", "the steps belong to the parent process")
 
     def _note_refused(self, entry: Entry, error: SpexError) -> None:
         self._queue.refused += 1
@@ -308,12 +406,9 @@ def _split(entries: list[Entry]) -> tuple[list[Entry], list[Entry], list[Entry]]
     return earlier, notes, later
 
 
-def _post(transport: Transport, body: bytes, batch: list[Entry], hurried: bool = False) -> list[dict[str, Any]]:
-    """Return a result for each step of a batch."""
-    results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0])).get("results")
-    if not isinstance(results, list) or len(results) != (len(batch) if batch[0].is_step else 0):
-        raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
-    return results
+def _differ_in_process(one: Entry, other: Entry) -> bool:
+    """A request names one process."""
+    return one.segment is not other.segment and _process_of(one) != _process_of(other)
 
 
 def _process_of(entry: Entry) -> str:

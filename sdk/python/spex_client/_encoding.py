@@ -1,75 +1,106 @@
 """Makes the JSON of a step."""
 
 import json
-from collections.abc import Mapping
-from datetime import datetime
-from decimal import Decimal
-from enum import Enum
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ._clock import timestamp
-from ._context import causes_of, trace_of
+from ._context import MAX_CAUSES, active_trace, causes_of, header_of, trace_of
+from ._fields import DATA, META, fields_of
+from ._values import is_name, request_id_of, text, time_of, utf8, version_of
 
 # With this cause, Spex holds a step until another replica has sent the beginning.
 BEGINNING = "__initialisation__"
+INTERNAL = "__internal__"
+MAX_STEP_BYTES = 64 << 10
+
+to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False, allow_nan=False, default=text).encode
 
 
-def text(value: object) -> str:
-    """Return a value as Spex reads it."""
-    if type(value) in (str, int):
-        return str(value)
-    match value:
-        case Enum():
-            return text(value.value)
-        case bool():
-            return "true" if value else "false"
-        case datetime():
-            return value.astimezone().isoformat()
-        case Decimal():
-            return f"{value:f}"
-    return str(value)
-
-
-def _version(value: object) -> str:
-    """Return a version as text. Spex would refuse the whole batch for a malformed one."""
-    number = int(text(value))
-    if not 0 <= number < 1 << 64:
-        raise ValueError(f"the version {number} is negative or has more than 64 bits")
-    return str(number)
-
-
-_to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False, allow_nan=False, default=text).encode
-
-
-def encode(step: dict[str, Any], options: Mapping[str, Any]) -> bytes:
-    """Add the options of a call to a step, and return its line."""
-    step["event_time"] = timestamp()
+def add_options(step: dict[str, Any], options: Mapping[str, Any], namespace: str) -> list[str]:
+    """Add the options of a call and the trace to a step. Return a text for each field that was left out."""
+    losses: list[str] = []
+    trace = active_trace()
+    if trace:
+        step["trace_id"] = trace
     for name, value in options.items():
         if value is None:
             continue
-        match name:
-            case "data" | "meta":
-                step[name] = {key: text(item) for key, item in value.items() if item is not None}
-            case "state":
-                step["to_state"] = text(value)
-            case "time":
-                step["event_time"] = text(value)
-            case "version":
-                step["version"] = _version(value)
-            case "adopt":
-                step.update(adopt=True, spec=value)
-            case "after":
-                step["after"] = [value] if isinstance(value, str) else [text(cause) for cause in value]
-            case "headers":
-                causes = causes_of(value, step["namespace"], step["id"])
-                step.setdefault("after", [cause for cause in causes if cause != step["request_id"]])
-            case "request_id" | "trace_id":
-                step[name] = text(value) or step.get(name)
-            case _:
-                raise TypeError(f"there is no option {name!r}")
-    if "spec" not in step and not step.get("after"):
-        step["after"] = [BEGINNING]
-    trace = trace_of(options.get("headers"))
-    if trace:
-        step.setdefault("trace_id", trace)
-    return _to_json(step).encode()
+        try:
+            match name:
+                case "data":
+                    step["data"] = fields_of(value, DATA, losses)
+                case "meta":
+                    step["meta"] = fields_of(value, META, losses)
+                case "state":
+                    step["to_state"] = _state_of(value)
+                case "time":
+                    step["event_time"] = time_of(value)
+                case "version":
+                    step["version"] = version_of(value)
+                case "adopt":
+                    step.update(adopt=True, spec=_specification_of(value))
+                case "after":
+                    step["after"] = _requests_of(value)
+                case "headers":
+                    _add_headers(step, value, namespace)
+                case "request_id":
+                    _set_unless_empty(step, name, request_id_of(value))
+                case "trace_id":
+                    _set_unless_empty(step, name, _trace_id_of(value))
+                case _:
+                    raise TypeError("there is no such option")
+        except Exception as error:
+            losses.append(f"the option {name}: {error}")
+    if "after" in step:
+        _fit_causes(step, losses)
+    return losses
+
+
+def _set_unless_empty(step: dict[str, Any], name: str, value: object) -> None:
+    if value:
+        step[name] = value
+
+
+def _state_of(value: object) -> str:
+    state = text(value)
+    if state in (BEGINNING, INTERNAL) or (state and not is_name(state)):
+        raise ValueError("give the name of a state")
+    return state
+
+
+def _specification_of(value: object) -> str:
+    name = text(value)
+    is_path = name.startswith(".") or "/" in name or "\\" in name
+    if isinstance(value, bool) or is_path or not is_name(name):
+        raise ValueError("give the name of a specification")
+    return name
+
+
+def _trace_id_of(value: object) -> str:
+    trace = utf8(text(value)).decode()
+    if len(to_json(trace)) > MAX_STEP_BYTES // 2:
+        raise ValueError("it is too long")
+    return trace
+
+
+def _requests_of(value: object) -> list[str]:
+    if isinstance(value, str | bytes) or not isinstance(value, Iterable):
+        return [request_id_of(value)]
+    return [request_id_of(request) for request in value]
+
+
+def _add_headers(step: dict[str, Any], headers: object, namespace: str) -> None:
+    if "trace_id" not in step:
+        _set_unless_empty(step, "trace_id", trace_of(header_of(headers, "traceparent")))
+    if "after" not in step:
+        step["after"] = causes_of(header_of(headers, "baggage"), namespace, step["id"])
+
+
+def _fit_causes(step: dict[str, Any], losses: list[str]) -> None:
+    """Remove the causes for which Spex would refuse the step. An empty id and the step's own id name no cause."""
+    causes = [cause for cause in step.pop("after") if cause and cause != step.get("request_id")]
+    if len(causes) > MAX_CAUSES:
+        causes = list(dict.fromkeys(causes))
+    if len(causes) > MAX_CAUSES:
+        losses.append(f"the first causes in after: name at most {MAX_CAUSES}")
+    _set_unless_empty(step, "after", causes[-MAX_CAUSES:])

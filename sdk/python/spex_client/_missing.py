@@ -1,22 +1,18 @@
 """The names of dropped steps, with which Spex marks their instances. A name is a MissingStep with its namespace."""
 
 import json
-import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from datetime import datetime, timezone
 from typing import Any
 
 from ._clock import timestamp
-from ._encoding import BEGINNING, text
-
-MAX_ID_BYTES = 512
-MAX_TEXT_BYTES = 256
+from ._encoding import BEGINNING
+from ._values import MAX_ID_BYTES, MAX_NAME_BYTES, is_name, text, time_of
 
 Name = dict[str, str]
 
 
-def name_of(step: Mapping[str, Any], options: Mapping[str, Any]) -> Name:
+def name_of(step: Mapping[str, Any]) -> Name:
     """Name a step, however malformed. An unusable text is left empty, since it would cost the mark."""
     action = _usable(step.get("action"))
     if action == BEGINNING:  # no step may have it
@@ -25,8 +21,8 @@ def name_of(step: Mapping[str, Any], options: Mapping[str, Any]) -> Name:
         "namespace": step["namespace"],
         "id": _usable(step.get("id"), MAX_ID_BYTES),
         "action": BEGINNING if "begins" in step else action,
-        "request_id": _usable(options.get("request_id")) or _usable(step.get("request_id")),
-        "event_time": _time_of(options.get("time", step.get("event_time"))),
+        "request_id": _usable(step.get("request_id")),
+        "event_time": _time_of(step.get("event_time")),
     }
 
 
@@ -35,7 +31,7 @@ def name_of_refused(line: bytes, reason: str) -> Name | None:
     step = json.loads(line)
     if reason == "SPECIFICATION_NOT_FOUND":
         step["begins"] = True  # also an adoption
-    name = name_of(step, {})
+    name = name_of(step)
     return name if name["action"] in ("", BEGINNING) else None
 
 
@@ -48,16 +44,16 @@ def request_of(lines: Iterable[bytes]) -> bytes:
     return json.dumps({"dropped": [{"namespace": key, "steps": names} for key, names in steps.items()]}).encode()
 
 
-def _usable(value: object, max_bytes: int = MAX_TEXT_BYTES) -> str:
+def _usable(value: object, max_bytes: int = MAX_NAME_BYTES) -> str:
     with suppress(Exception):
         result = "" if value is None else text(value)
-        if len(result.encode()) <= max_bytes and not re.search(r"[\x00-\x1f\x7f-\x9f]", result):
+        if is_name(result, max_bytes):
             return result
     return ""
 
 
 def _time_of(value: object) -> str:
     try:
-        return datetime.fromisoformat(text(value).replace("Z", "+00:00")).astimezone(timezone.utc).isoformat()
+        return time_of(value)
     except Exception:
         return timestamp()

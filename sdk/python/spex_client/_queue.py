@@ -6,18 +6,19 @@ import threading
 from collections import OrderedDict, deque
 from concurrent.futures import Future
 from dataclasses import dataclass
+from itertools import takewhile
 from pathlib import Path
 
-from ._encoding import BEGINNING
+from ._backlog import Backlog
+from ._encoding import BEGINNING, MAX_STEP_BYTES
 from ._missing import Name
 from ._spool import Segment, Spool
 from ._types import SpexError, Verdict
 
-MAX_STEP_BYTES = 64 << 10
 MAX_EXACT_NAMES = 10_000
 MAX_BROAD_NAMES = 20_000
 NAME_FILE_BYTES = 32 << 20
-RECOVERED_NAME_BYTES = 8 << 20
+MAX_RECOVERED_BYTES = 32 << 20  # only entries that must be repeated add up to this
 MAX_ERRORS = 1000
 
 
@@ -30,6 +31,7 @@ class Entry:
     verdict: Future[Verdict] | None = None  # is set if a caller waits
     segment: Segment | None = None
     is_name: bool = False
+    recovered: bool = False  # whether it comes from the file of another process
 
     @property
     def is_step(self) -> bool:
@@ -44,10 +46,13 @@ class Queue:
         self.entries: dict[Entry, None] = {}  # the oldest comes first
         self.errors: deque[SpexError] = deque(maxlen=MAX_ERRORS)  # for the handler, which runs without the lock
         self.dropped = 0
+        self.dropped_fields = 0
         self.refused = 0
+        self.directory = directory
         self._namespace = namespace
         self._max_bytes = max_bytes
         self._bytes = 0
+        self._recovered_bytes = 0
         self._spool = Spool(directory, ".steps", 2 * max_bytes) if directory else None
         self._name_spool = Spool(directory, ".missing", NAME_FILE_BYTES) if directory else None
         self._names = 0
@@ -57,6 +62,8 @@ class Queue:
         self._run = secrets.randbits(47)
         self._noted_count = 0
         self._note: Entry | None = None
+        self.backlog = Backlog([spool for spool in (self._spool, self._name_spool) if spool], self.errors.append)
+        self.backlog.scan(also_young=True)
 
     def add(self, entry: Entry) -> str | None:
         """Queue a step, or return why it must be dropped."""
@@ -111,7 +118,9 @@ class Queue:
         if entry not in self.entries:
             return
         del self.entries[entry]
-        if entry.is_name:
+        if entry.recovered:
+            self._recovered_bytes -= len(entry.line)
+        elif entry.is_name:
             self._names -= 1
             self._broad.pop(entry, None)
             if self._covering.get(entry.instance) is entry:
@@ -125,26 +134,54 @@ class Queue:
         except OSError as error:
             self._disk_failed(error)
 
-    def recover(self, at_start: bool) -> None:
-        """Take over what other processes have left. After the start, half of the queue stays free for new steps."""
-        self._recover(self._spool, self._max_bytes if at_start else self._max_bytes // 2 - self._bytes, at_start)
-        if self._names < MAX_EXACT_NAMES:
-            self._recover(self._name_spool, RECOVERED_NAME_BYTES, at_start)
+    @property
+    def can_recover(self) -> bool:
+        return self.backlog.next_name is not None and self._recovered_bytes < MAX_RECOVERED_BYTES
 
-    def _recover(self, spool: Spool | None, room: int, at_start: bool) -> None:
-        if spool is None:
-            return
+    def due(self, excluded: set[str]) -> list[Entry]:
+        """Return the entries to send next, without those of some instances.
+
+        The files of this process and of others go in the order of their times. A step that overtook the earlier steps
+        of its instance would look forbidden for a while. Only steps that could otherwise be lost do not wait.
+        """
+        self.backlog.scan_if_due()
+        entries = [entry for entry in list(self.entries) if entry.instance not in excluded]
+        own = [entry for entry in entries if not entry.recovered]
+        recovered = [entry for entry in entries if entry.recovered]
+        while not any(entry.is_step for entry in recovered):
+            if not self.can_recover:
+                return recovered + own
+            older = list(takewhile(self._precedes_backlog, own))
+            if any(entry.is_step for entry in older):
+                return recovered + older
+            recovered += [entry for entry in self._recover_file() if entry.instance not in excluded]
+        can_wait = self._bytes < self._max_bytes // 2 and all(entry.segment for entry in own)
+        return recovered if can_wait else recovered + own
+
+    def _precedes_backlog(self, entry: Entry) -> bool:
+        return entry.segment is not None and entry.segment.path.name < (self.backlog.next_name or "")
+
+    def _recover_file(self) -> list[Entry]:
+        file = self.backlog.take()
+        if file is None:
+            return []
+        spool, segment, lines = file
+        segment.holds += len(lines)
+        entries: list[Entry] = []
+        for line in lines:
+            entry = Entry("", line, segment=segment, is_name=spool is self._name_spool, recovered=True)
+            self._keep(entry)
+            try:
+                fields = json.loads(line.decode())
+                entry.instance = "" if "run" in fields else f"{fields['namespace']}/{fields['id']}"
+                entries.append(entry)
+            except (ValueError, TypeError, KeyError):
+                self.drop(entry, f"{segment.path} is damaged")
         try:
-            for line, segment in spool.recover(room, also_fresh=at_start):
-                entry = Entry("", line, segment=segment, is_name=spool is self._name_spool)
-                self._keep(entry)
-                try:
-                    fields = json.loads(line.decode())
-                    entry.instance = "" if "run" in fields else f"{fields['namespace']}/{fields['id']}"
-                except (ValueError, TypeError, KeyError):
-                    self.drop(entry, f"{segment.path} is damaged")
+            spool.release(segment)
         except OSError as error:
             self._disk_failed(error)
+        return entries
 
     def seal(self, only_if_due: bool = False) -> None:
         """Note the dropped steps, and end the files that are being written."""
@@ -157,7 +194,9 @@ class Queue:
 
     def _keep(self, entry: Entry) -> None:
         self.entries[entry] = None
-        if entry.is_name:
+        if entry.recovered:
+            self._recovered_bytes += len(entry.line)
+        elif entry.is_name:
             self._names += 1
         else:
             self._bytes += len(entry.line)

@@ -2,17 +2,14 @@
 
 import os
 import re
-import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from io import FileIO
 from pathlib import Path
 
-from ._clock import timestamp, uuid7
+from ._clock import now, timestamp, uuid7
 from ._context import this_process
 
 WRITTEN_FOR = 1.0
-ABANDONED_AFTER = 5.0
 MAX_LINES = 500
 
 
@@ -40,7 +37,7 @@ class Spool:
 
     def __init__(self, directory: Path, suffix: str, max_bytes: int) -> None:
         self._suffix = suffix
-        self._directory = directory
+        self.directory = directory
         self._room = max_bytes
         self._held: set[str] = set()
         self._writer: _Writer | None = None
@@ -51,10 +48,10 @@ class Spool:
         if self._room < 0:
             raise OSError("its files are too large")
         if self._writer is None:
-            until = time.time() + WRITTEN_FOR
-            path = self._directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}-{this_process()}{self._suffix}"
+            until = now() + WRITTEN_FOR
+            path = self.directory / f"{re.sub('[^0-9]', '', timestamp())}-{uuid7()}-{this_process()}{self._suffix}"
             file = FileIO(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600))
-            self._writer = _Writer(until, file, self._hold(path, 0, deletable=True))
+            self._writer = _Writer(until, file, self.hold(path, deletable=True))
         writer = self._writer
         written = writer.file.write(line + b"\n")
         if written <= len(line):
@@ -71,7 +68,7 @@ class Spool:
         writer = self._writer
         if writer is None:
             return
-        if only_if_due and writer.lines < MAX_LINES and time.time() < writer.until:
+        if only_if_due and writer.lines < MAX_LINES and now() < writer.until:
             return
         self._writer = None
         writer.file.close()
@@ -86,31 +83,12 @@ class Spool:
             segment.path.unlink(missing_ok=True)
         self._held.discard(segment.path.name)
 
-    def recover(self, room: int, also_fresh: bool) -> Iterator[tuple[bytes, Segment]]:
-        """Yield about `room` bytes of the lines of other processes, the oldest first. The caller releases each line."""
-        for path in sorted(self._directory.glob(f"*{self._suffix}")):
-            if room <= 0:
-                return
-            if path.name in self._held:
-                continue
-            try:
-                abandoned = time.time() - path.stat().st_mtime > ABANDONED_AFTER
-                if abandoned:
-                    os.utime(path)  # the others leave it alone for a while
-                elif not also_fresh:
-                    continue
-                content = path.read_bytes()
-            except FileNotFoundError:
-                continue
-            lines = content.split(b"\n")[:-1]
-            segment = self._hold(path, len(content), deletable=abandoned)
-            segment.holds += len(lines)
-            room -= len(content)
-            for line in lines:
-                yield line, segment
-            self.release(segment)
+    def foreign_names(self) -> list[str]:
+        """Return the files that this spool does not hold, the oldest first."""
+        names = os.listdir(self.directory)
+        return sorted(name for name in names if name.endswith(self._suffix) and name not in self._held)
 
-    def _hold(self, path: Path, size: int, deletable: bool) -> Segment:
+    def hold(self, path: Path, deletable: bool) -> Segment:
+        """Return the segment of a file. Only the lines that this spool appends take up its room."""
         self._held.add(path.name)
-        self._room -= size
-        return Segment(path, size, deletable, re.sub("[^0-9a-f]", "", path.stem[-8:]))
+        return Segment(path, 0, deletable, re.sub("[^0-9a-f]", "", path.stem[-8:]))

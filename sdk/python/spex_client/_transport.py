@@ -1,19 +1,22 @@
 """HTTP requests to the nodes."""
 
 import json
+import math
 import os
 import re
 import secrets
 import ssl
+from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from ._clock import timestamp
+from ._clock import monotonic, timestamp
 from ._types import SpexError
 
 TIMEOUT = 5
+TOO_LARGE = "TOO_LARGE"
 
 # The reasons for which another node may do better.
 UNSERVED = {"UNAVAILABLE", "NO_LEADER", "NOT_LEADER", "WRONG_TARGET", "GROUP_HALTED"}
@@ -32,13 +35,23 @@ class Endpoints:
             exposed = part.scheme == "http" and not re.fullmatch(r"localhost|127\.[\d.]+|::1", part.hostname)
             if exposed and self.token() and os.getenv("SPEX_TOKEN_PLAIN") != "1":
                 raise ValueError(f"others could read the token for {url}: use https, or set SPEX_TOKEN_PLAIN=1")
-        self.tls: ssl.SSLContext | None = None
+        ca = ca or os.getenv("SPEX_CA")
+        self._ca = None if ca == "system" else _absolute(ca)
+        self._cert = _absolute(cert or os.getenv("SPEX_CERT"))
+        self._key = _absolute(key or os.getenv("SPEX_KEY"))
+        self._tls: ssl.SSLContext | None = None
         if any(part.scheme == "https" for part in self.urls):
-            ca = ca or os.getenv("SPEX_CA")
-            cert = cert or os.getenv("SPEX_CERT")
-            self.tls = ssl.create_default_context(cafile=None if ca == "system" else ca)
-            if cert:
-                self.tls.load_cert_chain(cert, key or os.getenv("SPEX_KEY"))
+            self.tls()
+
+    def tls(self) -> ssl.SSLContext:
+        """Return the context. gevent replaces its class, and a context of the old class fails with the new sockets."""
+        context = self._tls
+        if not isinstance(context, ssl.SSLContext):
+            context = ssl.create_default_context(cafile=self._ca)
+            if self._cert:
+                context.load_cert_chain(self._cert, self._key)
+            self._tls = context
+        return context
 
     def token(self) -> str | None:
         file = os.getenv("SPEX_TOKEN_FILE")
@@ -51,6 +64,7 @@ class Transport:
     def __init__(self, endpoints: Endpoints, node: int | None = None) -> None:
         # The index of the URL for the next request, modulo their number. Any thread may set it.
         self.node = secrets.randbelow(len(endpoints.urls)) if node is None else node
+        self.deadline = math.inf  # by the monotonic clock; it shortens the timeout of requests
         self._endpoints = endpoints
         self._connection: HTTPConnection | None = None
         self._connected_to = endpoints.urls[0]
@@ -74,24 +88,42 @@ class Transport:
             self.close()
             self._connected_to = url
         try:
-            if self._connection is None and url.scheme == "https":
-                self._connection = HTTPSConnection(url.netloc, timeout=TIMEOUT, context=self._endpoints.tls)
-            elif self._connection is None:
-                self._connection = HTTPConnection(url.netloc, timeout=TIMEOUT)
-            self._connection.request("POST" if body else "GET", url.path + path, body, self._headers(patience, process))
-            response = self._connection.getresponse()
+            connection = self._connect()
+            headers = self._headers(patience, process)
+            with suppress(ConnectionError, ssl.SSLEOFError):  # a proxy may answer and hang up before the body has ended
+                connection.request("POST" if body else "GET", url.path + path, body, headers)
+            response = connection.getresponse()
+            if response.status == 413:
+                response.close()
+                self.close()
+                raise SpexError(TOO_LARGE, f"{url.geturl()} answers {len(body or b'')} bytes with status 413")
             content = response.read()
             if not content.startswith(b"{"):
                 raise HTTPException(f"status {response.status}")
             document: dict[str, Any] = json.loads(content)
             if response.status == 200:
                 return document
-            error = error_of((document.get("details") or [document])[0])
+            error = _error_in(document, f"status {response.status} from {url.geturl()}")
         except (OSError, HTTPException, ValueError) as cause:
             error = SpexError("UNAVAILABLE", f"no answer from {url.geturl()}: {cause}")
         self.close()
         self.node = node + 1
         raise error
+
+    def _connect(self) -> HTTPConnection:
+        timeout = min(TIMEOUT, self.deadline - monotonic())
+        if timeout <= 0:
+            raise TimeoutError("timed out")
+        url = self._connected_to
+        if self._connection is None and url.scheme == "https":
+            self._connection = HTTPSConnection(url.netloc, context=self._endpoints.tls())
+        elif self._connection is None:
+            self._connection = HTTPConnection(url.netloc)
+        if self._connection.sock is None:
+            self._connection.timeout = timeout
+            self._connection.connect()
+        self._connection.sock.settimeout(timeout)
+        return self._connection
 
     def _headers(self, patience: int, process: str) -> dict[str, str]:
         headers = {
@@ -109,6 +141,19 @@ class Transport:
         if self._connection:
             self._connection.close()
         self._connection = None
+
+
+def _absolute(path: str | None) -> str | None:
+    return os.path.abspath(path) if path else None
+
+
+def _error_in(document: dict[str, Any], status: str) -> SpexError:
+    """Convert the body of a failed request, which has any form if a gateway has written it."""
+    match document:
+        case {"details": [dict(detail), *_]}:
+            document = detail
+    reason = document.get("reason") or "UNAVAILABLE"
+    return error_of({"reason": str(reason), "message": str(document.get("message") or status)})
 
 
 def error_of(detail: dict[str, str], prefix: str = "") -> SpexError:

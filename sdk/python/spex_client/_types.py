@@ -12,7 +12,7 @@ Id = str | int | UUID
 class Headers(Protocol):
     """The headers of any web framework, or a dict with names in lower case."""
 
-    def get(self, name: str, /) -> str | None: ...
+    def get(self, name: str, /) -> object: ...
 
 
 class EventOptions(TypedDict, total=False):
@@ -20,13 +20,13 @@ class EventOptions(TypedDict, total=False):
 
     state: str
     """The state afterwards. Default: the specification decides."""
-    time: datetime
-    """When it happened. Without a zone it is local time. Default: now."""
-    request_id: str
+    time: datetime | str
+    """When it happened, also as text in RFC 3339. Without a zone it is local time. Default: now."""
+    request_id: Id
     """Spex stores one step for each request id of an instance. Default: a new UUIDv7."""
     trace_id: str
     """Default: the trace of the active OpenTelemetry span, or of `headers`."""
-    headers: Headers
+    headers: Headers | Sequence[tuple[str | bytes, object]]
     """Those of the incoming message, for the trace in `traceparent` and the causes in `baggage`."""
 
 
@@ -44,10 +44,17 @@ class StepOptions(EventOptions, total=False):
     """The values that rules read. Spex keeps their text, and None is no value."""
     version: int
     """The version that the step gave the row of its instance. It orders steps, whatever their times say."""
-    after: Sequence[str]
+    after: Sequence[Id]
     """The request ids of the steps that this step follows from."""
     adopt: str
     """The specification with which Spex adopts the instance, if it began before you reported steps."""
+
+
+class RowOptions(StepOptions, total=False):
+    """The details of a row of the outbox."""
+
+    meta: Mapping[str, object]
+    """For a beginning: values by which you can find the instance."""
 
 
 @dataclass(frozen=True)
@@ -65,16 +72,18 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Stats:
-    """How many entries wait for Spex, and how many steps this process has dropped."""
+    """How many entries wait for Spex, and how many steps and fields this process has dropped."""
 
     waiting: int
     dropped: int
+    dropped_fields: int = 0
 
 
 class SpexError(Exception):
     """A step has not reached Spex, or was refused.
 
-    `reason` is one of the API, such as "INVALID_ARGUMENT", or "DROPPED", "DIRECTORY" or "TIMEOUT".
+    `reason` is one of the API, such as "INVALID_ARGUMENT", or "DROPPED", "DROPPED_FIELD", "DIRECTORY", "PROCESS"
+    or "TIMEOUT".
     """
 
     def __init__(self, reason: str, message: str) -> None:

@@ -58,8 +58,6 @@ class ClientTest(unittest.TestCase):
         self.spex.step(id, "pay", version=0)
         self.spex.verify(id)
         self.assertEqual(self.spex.check(id, "deliver", version=7, timeout=60).state, "delivered")
-        self.spex.step(id, "deliver", version=-1)
-        self.assertEqual(self.spex.stats.dropped, 1)
 
     def test_steps_keep_their_process_after_a_fork_and_in_the_directory(self) -> None:
         sent: list[tuple[str, str]] = []
@@ -90,10 +88,10 @@ class ClientTest(unittest.TestCase):
         untyped: Any = self.spex
         untyped.step(None, "pay")
         untyped.step("a", float("nan"))
-        untyped.step("b", "pay", data=7)
-        untyped.step("c", "pay", dta={})
+        untyped.step(self.checkout(uuid4()), "pay", data=7)
+        untyped.step(self.checkout(uuid4()), "pay", dta={})
         untyped.step("d", "x" * 100_000)
-        self.assertEqual(self.spex.stats.dropped, 5)
+        self.assertEqual((self.spex.stats.dropped, self.spex.stats.dropped_fields), (3, 2))
 
     def test_steps_arrive_although_the_directory_is_gone(self) -> None:
         reasons: set[str] = set()

@@ -12,19 +12,20 @@ from uuid import uuid4
 from spex_client import Spex, SpexError
 from spex_client._transport import Transport
 
-HUGE = {"note": "x" * 70_000}
+MAX_BYTES = 5000
+HUGE = {"note": "\0" * 1000}  # Spex would take it, but its JSON does not fit into the queue
 
 
 class MissingTest(unittest.TestCase):
     def client(self, directory: str = "") -> Spex:
-        spex = Spex(directory=directory, on_error=lambda _: None)
+        spex = Spex(directory=directory, max_bytes=MAX_BYTES, on_error=lambda _: None)
         self.addCleanup(spex.close, 0)
         return spex
 
     def checkout(self, spex: Spex) -> str:
         id = str(uuid4()).ljust(512, "x")  # the longest that Spex takes
         spex.begin("order", id)
-        spex.step(id, "checkout")
+        spex.step(id, "checkout", request_id="checkout")
         return id
 
     def assert_lacks(self, spex: Spex, id: str, what: str) -> None:
@@ -55,21 +56,19 @@ class MissingTest(unittest.TestCase):
 
     def test_a_dropped_step_excuses_the_next_until_it_comes(self) -> None:
         spex = self.client()
-        faults: list[dict[str, Any]] = [{"data": HUGE}, {"data": 7}]
-        for fault in faults:
-            id = self.checkout(spex)
-            spex.step(id, "pay", **fault, request_id="p")
-            self.assertEqual(spex.check(id, "ship", version=2, timeout=60).conformance, "unchecked")
-            self.assert_lacks(spex, id, "pay (dropped)")
-            spex.check(id, "pay", request_id="p", version=1, timeout=60)
-            spex.verify(id)
+        id = self.checkout(spex)
+        spex.step(id, "pay", data=HUGE, request_id="p")
+        self.assertEqual(spex.check(id, "ship", version=2, timeout=60).conformance, "unchecked")
+        self.assert_lacks(spex, id, "pay (dropped)")
+        spex.check(id, "pay", request_id="p", version=1, timeout=60)
+        spex.verify(id)
 
     def test_steps_behind_a_refused_one_arrive(self) -> None:
         spex = self.client()
         for action, what in (("pay", "pay (refused)"), ("pay\0", "any action (dropped)")):
-            with spex._queue.lock:  # one batch
+            with spex._courier().queue.lock:  # one batch
                 id = self.checkout(spex)
-                spex.step(id, action, data={"note": "x" * 2000})
+                spex.step(id, action, request_id="checkout")
                 spex.step(id, "ship")
                 spex.step(id, "deliver")
             self.assert_lacks(spex, id, what)
@@ -82,15 +81,14 @@ class MissingTest(unittest.TestCase):
             spex.step(id, action, request_id="1", state="shipped")
             self.assert_lacks(spex, id, what)
 
-    def test_a_closed_client_names_its_step(self) -> None:
+    def test_a_closed_client_still_delivers(self) -> None:
+        before = set(threading.enumerate())
         spex = self.client()
         id = self.checkout(spex)
         spex.close(60)
-        before = set(threading.enumerate())
-        spex.step(id, "pay")
         for thread in set(threading.enumerate()) - before:
             thread.join()
-        self.assert_lacks(self.client(), id, "pay (dropped)")
+        self.assertEqual(spex.check(id, "pay", timeout=60).conformance, "ok")
 
     def test_a_refused_beginning_is_named(self) -> None:
         taken = self.fake_server()
@@ -114,7 +112,7 @@ class MissingTest(unittest.TestCase):
     def test_names_are_bounded(self) -> None:
         taken = self.fake_server()
         spex = self.client()
-        with spex._queue.lock:
+        with spex._courier().queue.lock:
             for id in "abccdd":
                 spex.step(id, "pay", data=HUGE)
             spex.step("d", "ship")
@@ -126,7 +124,7 @@ class MissingTest(unittest.TestCase):
     def test_a_name_is_on_disk_at_once_and_apart_from_the_steps(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
             spex = self.client(directory=directory)
-            with spex._queue.lock:  # it sends nothing, as if it were killed
+            with spex._courier().queue.lock:  # it sends nothing, as if it were killed
                 id = self.checkout(spex)
                 spex.step(id, "pay", data=HUGE)
                 self.assertFalse(any("pay" in file.read_text() for file in Path(directory).glob("*.steps")))
