@@ -14,6 +14,7 @@ from ._clock import loop_clock_is_fake, timestamp, uuid7
 from ._context import sender_of, with_cause
 from ._courier import Courier
 from ._encoding import BEGINNING, add_options, to_json
+from ._hosts import runtime
 from ._log import ErrorLog
 from ._queue import Entry, Queue
 from ._scopes import Scopes
@@ -69,7 +70,7 @@ class Spex:
         self._max_bytes = max_bytes
         self._errors = ErrorLog(on_error)
         self._scopes = Scopes()
-        self._couriers: dict[int, Courier] = {}  # by process id
+        self._couriers: dict[tuple[int, object], Courier] = {}  # by runtime
         self._disabled = os.getenv("SPEX_DISABLED", "").lower() in ("1", "true")
         if self._disabled:
             return
@@ -139,7 +140,7 @@ class Spex:
     @property
     def stats(self) -> Stats:
         """The numbers to monitor."""
-        courier = self._couriers.get(os.getpid())
+        courier = self._couriers.get(runtime())
         if courier is None:
             return Stats(waiting=0, dropped=0)
         queue = courier.queue
@@ -155,7 +156,7 @@ class Spex:
 
         A later step starts the client again.
         """
-        courier = self._couriers.get(os.getpid())
+        courier = self._couriers.get(runtime())
         return courier is None or courier.close(timeout)
 
     def __enter__(self) -> Spex:
@@ -169,14 +170,14 @@ class Spex:
 
         A hook for forks could not make it: uWSGI runs no hooks, and gevent replaces locks and threads after them.
         """
-        pid = os.getpid()
-        courier = self._couriers.get(pid)
+        key = runtime()
+        courier = self._couriers.get(key)
         if courier is not None:
             return courier
         new = Courier(Queue(self._namespace, self._directory, self._max_bytes), self._endpoints, self._errors.report)
-        courier = self._couriers.setdefault(pid, new)  # another thread may have been faster
+        courier = self._couriers.setdefault(key, new)  # another thread may have been faster
         if courier is new:
-            self._couriers = {pid: courier}  # a child may get the id of an ancestor that has ended
+            self._couriers = {key: courier}  # a child may get the id of an ancestor that has ended
             courier.start()
         return courier
 

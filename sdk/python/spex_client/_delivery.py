@@ -123,7 +123,8 @@ class Delivery:
         if self.lacks_thread:
             self._work_in_caller(end)
         else:
-            self._changed.wait(end - monotonic())
+            # gevent loses the notifications of a thread that began before its patch.
+            self._changed.wait(min(end - monotonic(), 5 * LINGER))
         return True
 
     def _work_in_caller(self, end: float) -> None:

@@ -3,8 +3,14 @@
 import multiprocessing
 import os
 import sys
+import threading
 from collections.abc import Callable
 from typing import NoReturn
+
+
+def runtime() -> tuple[int, object]:
+    """Return a key that changes when the locks and threads so far become useless: by a fork, or by gevent's patch."""
+    return os.getpid(), threading.Lock
 
 
 def may_start_threads() -> bool:

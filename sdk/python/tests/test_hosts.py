@@ -1,5 +1,6 @@
 """The client under real gunicorn, uWSGI, RQ and multiprocessing."""
 
+import shutil
 import socket
 import ssl
 import subprocess
@@ -8,7 +9,7 @@ from urllib.request import urlopen
 from support import PATIENCE, GatewayTest, kill
 
 GUNICORN = "gunicorn --bind fd://{fd} --workers 2 --timeout 600 --preload"
-UWSGI = "uwsgi --http-socket fd://{fd} --processes 2 --need-app --die-on-term --module service"
+UWSGI = "--http-socket fd://{fd} --processes 2 --need-app --die-on-term --module service"
 
 
 class WebServerTest(GatewayTest):
@@ -18,8 +19,13 @@ class WebServerTest(GatewayTest):
             return self.start(*command.format(fd=listener.fileno()).split(), fds=[listener.fileno()])
 
     def serve_without_threads(self) -> subprocess.Popen[bytes]:
-        (self.root / "uwsgi.ini").write_text("[uwsgi]\nenable-threads = false\n")
-        return self.serve(f"{UWSGI} --master --ini uwsgi.ini")
+        """From 2.0.27 on, uWSGI always has threads. Debian 12 has an earlier release."""
+        program = shutil.which("uwsgi_python3")
+        if not program or b"true by default" in subprocess.run([program, "--help"], capture_output=True).stdout:
+            print("\nNOT TESTED: uWSGI without threads needs the package uwsgi-plugin-python3 of Debian 12")
+            self.skipTest("no uWSGI before 2.0.27")
+        self.env["PYTHONHOME"] = "/usr"  # and not that of the first Python in the path
+        return self.serve(f"{program} {UWSGI} --master")
 
     def get(self, path: str = "/") -> str:
         with urlopen(self.url + path, timeout=PATIENCE) as response:
@@ -66,7 +72,7 @@ class WebServerTest(GatewayTest):
         self.assert_paid(14)
 
     def test_uwsgi_with_threads(self) -> None:
-        self.serve(f"{UWSGI} --master --enable-threads --threads 2")
+        self.serve(f"uwsgi {UWSGI} --master --enable-threads --threads 2")
         self.buy(10)
         self.assert_paid(10)
         self.assertNotIn("spex:", self.log.read_text())
@@ -74,7 +80,7 @@ class WebServerTest(GatewayTest):
     def test_uwsgi_with_a_directory_and_steps_in_the_master(self) -> None:
         self.use_directory()
         self.env["SELL_AT_IMPORT"] = "1"
-        self.serve(f"{UWSGI} --master --enable-threads")
+        self.serve(f"uwsgi {UWSGI} --master --enable-threads")
         self.buy(10)
         self.assert_paid(11)
         self.assertEqual(self.get("/ship"), "ok")
@@ -146,8 +152,10 @@ class JobTest(GatewayTest):
             import gevent.monkey, service
             service.sell()
             gevent.monkey.patch_all()
-            gevent.joinall([gevent.spawn(service.sell) for _ in range(3)], raise_error=True)""")
-        self.assert_paid(4)
+            gevent.joinall([gevent.spawn(service.sell) for _ in range(3)], raise_error=True)
+            assert service.spex.close(600)
+            service.sell()""")
+        self.assert_paid(5)
 
     def test_steps_after_close_and_after_the_exit_handler_arrive(self) -> None:
         self.run_python("""
