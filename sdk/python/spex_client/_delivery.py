@@ -10,6 +10,7 @@ import math
 import os
 import random
 import threading
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -153,8 +154,7 @@ class Delivery:
 
     def _goes_on(self, lane: Callable[[], None]) -> bool:
         """Say whether the thread of a lane is still needed. If not, the next step starts a new thread."""
-        if self._is_inherited():
-            return False
+        self._halt_if_inherited()
         with self._changed:
             if not self.stopped.is_set():
                 return True
@@ -164,15 +164,20 @@ class Delivery:
             self._unstarted.append(lane)
             return False
 
-    def _is_inherited(self) -> bool:
-        """The threads of gevent survive a fork. In the child, they must leave the parent's files and sockets alone."""
-        return os.getpid() != self._pid
+    def _halt_if_inherited(self) -> None:
+        """The threads of gevent survive a fork. In the child, they must leave the parent's files and sockets alone.
+
+        They must not end either: newer Pythons then print a KeyError.
+        """
+        while os.getpid() != self._pid:
+            time.sleep(3600)
 
     def _run(self) -> None:
         pause = LINGER
         while self._goes_on(self._run):
             self._await_entries()
-            if self.stopped.is_set() or self._is_inherited():
+            self._halt_if_inherited()
+            if self.stopped.is_set():
                 continue
             self._work()
             pause = min(2 * pause, MAX_PAUSE) if self._failures else LINGER
@@ -188,8 +193,7 @@ class Delivery:
                 entries = self._queue.due(self._retrying)
             self._round(entries, may_hurry=not self._failures)
         except Exception as error:  # the thread must outlive any response
-            if self._is_inherited():
-                return
+            self._halt_if_inherited()
             failures = self._failures + 1
             self._report(_as_spex_error(error))
         self.report_errors()
@@ -256,7 +260,7 @@ class Delivery:
 
     def _rest(self, pause: float) -> bool:
         """Wait for about so many seconds. Return False if the client was closed."""
-        return not self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5)) and not self._is_inherited()
+        return not self.stopped.wait(pause * random.SystemRandom().uniform(0.5, 1.5))
 
     def _await_entries(self) -> None:
         with self._changed:
@@ -363,23 +367,19 @@ class Delivery:
         self, transport: Transport, body: bytes, batch: list[Entry], hurried: bool = False
     ) -> list[dict[str, Any]]:
         """Return a result for each step of a batch. Status 413 halves the next batches, which grow again slowly."""
-        self._refuse_if_inherited()
+        self._halt_if_inherited()
         try:
             results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0])).get("results")
         except SpexError as error:
             if error.reason == TOO_LARGE:
                 self._batch_bytes = sum(len(entry.line) for entry in batch) // 2
             raise
-        self._refuse_if_inherited()
+        self._halt_if_inherited()
         if not isinstance(results, list) or len(results) != (len(batch) if batch[0].is_step else 0):
             raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
         self._batch_bytes = min(self._batch_bytes + self._batch_bytes // 64 + 1, BATCH_BYTES)
         self._failures = 0
         return results
-
-    def _refuse_if_inherited(self) -> None:
-        if self._is_inherited():
-            raise SpexError("INTERNAL", "the steps belong to the parent process")
 
     def _note_refused(self, entry: Entry, error: SpexError) -> None:
         self._queue.refused += 1

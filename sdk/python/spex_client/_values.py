@@ -17,7 +17,9 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:(\.\d{1,9})\d*)?(Z|
 
 def text(value: object) -> str:
     """Return a value as Spex reads it."""
-    if type(value) in (str, int):
+    if type(value) is str:
+        return value
+    if type(value) is int:
         return str(value)
     match value:
         case Enum():
