@@ -988,7 +988,7 @@ type TransitionRequest struct {
 	Meta            map[string]string `protobuf:"bytes,610,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	EventClock      bool              `protobuf:"varint,611,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	MinCatalogIndex uint64            `protobuf:"varint,612,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	// For spex ingest. It needs position, and feature level 9.
+	// For spex ingest. It needs feature level 9.
 	Reading *v1.Reading `protobuf:"bytes,613,opt,name=reading,proto3" json:"reading,omitempty"`
 	// The steps that the instance has had. With snapshot or resync, it holds after their effect. Without action and to_state, the request
 	// needs skip_unknown, and is no step. On any other step it must have more and no steps: it then says that the totals of its actions
@@ -6280,7 +6280,8 @@ type Settling struct {
 	// Once all findings that the cluster has received up to this time have settled, the list leaves out the later ones that have not.
 	// So a gate comes to an end under traffic. The blind spot has the time for the next request in its field since.
 	AwaitThrough *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=await_through,json=awaitThrough,proto3" json:"await_through,omitempty"`
-	// Only set Checked.settled_until, which is quicker.
+	// Only set Checked.settled_until, which is quicker. Each outbox whose relay runs has a blind spot "unsettled" with its source: since is
+	// its watermark, and last_time the present.
 	OnlyTime      bool `protobuf:"varint,2,opt,name=only_time,json=onlyTime,proto3" json:"only_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -3205,7 +3205,7 @@ func (x *Position) GetGlobal() bool {
 }
 
 // Reading says how spex ingest has made a step of a record. It goes with a position whose source is the name of the mapping, perhaps
-// followed by a slash and a stream, and whose lowest byte is the number of the mapping's entry.
+// followed by a slash and a stream, and whose lowest byte is the number of the mapping's entry. The row of an outbox has no position.
 type Reading struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The step is the first, or the last, that its record has for the instance. With the last, the whole record counts as read,
