@@ -96,6 +96,9 @@ func (g *agent) makeFault(kind drill.FaultKind) error {
 	if ok, err := await(g.patience, happened); !ok {
 		return withCause(err, "process %s %s, %s after the %s", g.hit, not, g.patience, kind)
 	}
+	if kind == drill.Kill && g.child != nil { // until the agent has reaped its child, it would not restart it
+		<-g.child.done
+	}
 	g.proof = fmt.Sprintf("process %d %s", g.hit.pid, proof)
 	return nil
 }
