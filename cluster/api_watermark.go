@@ -32,14 +32,23 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 	if keepsAccounts && req.GetRecords() != nil {
 		skipped = 0
 	}
-	for _, name := range req.GetSpecs() {
+	specs := req.GetSpecs()
+	mayCoverAll := len(limits.In(namespace)) == 0 && n.catalog.writeLevel() >= feature.Outbox
+	allSpecs := req.GetAllSpecs() && mayCoverAll
+	if allSpecs {
+		specs = nil
+		for _, v := range n.catalog.machine.Specs(namespace) {
+			specs = append(specs, v.Key.Name)
+		}
+	}
+	for _, name := range specs {
 		if !limits.Allow(namespace, name) {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
 		}
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: skipped, Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
-			Unread: req.GetUnread(),
+			Unread: req.GetUnread(), AllSpecs: allSpecs,
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {
@@ -49,7 +58,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		if resp.Known = true; w.GetUntil() != 0 {
 			resp.EarlierUntil = timestamppb.New(time.Unix(0, w.GetUntil()))
 		}
-		if !slices.Contains(req.GetSpecs(), w.GetSpec()) {
+		if !slices.Contains(specs, w.GetSpec()) {
 			cmd.Remove, resp.Released = append(cmd.Remove, w), append(resp.Released, w.GetSpec())
 		}
 	}

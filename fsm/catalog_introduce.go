@@ -80,6 +80,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		return Result{Err: errCatalogFull()}
 	}
 	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.now, introduced: next})
+	c.watermarks.extend(key.Namespace, key.Name)
 	m := c.firstModel(key, content)
 	c.models.Set(m)
 	if m.content.Len() > 0 {

@@ -46,6 +46,19 @@ func (all watermarks) forget(namespace, spec string) {
 	}
 }
 
+// extend gives a specification the watermarks that count for all of its namespace. A source that is stopped could not do that itself.
+func (all watermarks) extend(namespace, spec string) {
+	for _, w := range all.of(namespace, "") {
+		inherited := &statev1.Watermark{
+			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
+			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true,
+		}
+		if _, has := all.Get(inherited); w.AllSpecs && !has {
+			all.Set(inherited)
+		}
+	}
+}
+
 // applyWatermarks stores and removes watermarks. It passes over those of specifications that do not exist: their steps are refused.
 func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 	if c.level < feature.EventTime {

@@ -197,6 +197,8 @@ const (
 	Processes = 11
 	// LeftOut: a field that its sender has left out is unknown to rules, and not absent.
 	LeftOut = 11
+	// Outbox: a watermark may count for specifications that are applied later.
+	Outbox = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

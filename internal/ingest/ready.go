@@ -89,8 +89,8 @@ func (r *readySteps) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if v.GetClusterFeatureLevel() < feature.MissingSteps {
-		return fmt.Errorf("an outbox needs feature level %d: see 'spex cluster upgrade'", feature.MissingSteps)
+	if v.GetClusterFeatureLevel() < feature.Outbox {
+		return fmt.Errorf("an outbox needs feature level %d: see 'spex cluster upgrade'", feature.Outbox)
 	}
 	return r.findSpecs(ctx)
 }
@@ -176,7 +176,7 @@ var refusalsOfReadySteps = []error{
 // isFinal reports whether a step is kept aside for an error.
 func (r *readySteps) isFinal(err error) bool {
 	if errors.Is(err, client.ErrPermissionDenied) { // a token that may write nothing is no fault of the step
-		return r.p.mark.isTaken()
+		return !r.p.mark.failing.Load()
 	}
 	return isAny(err, refusals) || isAny(err, refusalsOfReadySteps)
 }
@@ -200,6 +200,9 @@ func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.Transition
 
 // receiver is the source.Receiver of a Pipeline.
 type receiver struct{ sink }
+
+// Reaches implements source.Receiver.
+func (p receiver) Reaches() bool { return !p.mark.failing.Load() }
 
 // Missing implements source.Receiver.
 func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error {

@@ -96,11 +96,13 @@ type watermark struct {
 	haste         *rate.Limiter
 	// told is how much of Pipeline.opened Spex has heard of, or has refused to.
 	told atomic.Int64
+	// failing is set while Spex takes no watermark.
+	failing atomic.Bool
 
 	sending sync.Mutex // guards the fields below after begin
-	// kept is set once Spex may have a watermark of the run, failing while the log says that it takes none.
-	kept, failing bool
-	sent          time.Time
+	// kept is set once Spex may have a watermark of the run.
+	kept bool
+	sent time.Time
 	// said is the last news that was sent, and stopped why the source has ended the run.
 	said    news
 	stopped error
@@ -124,7 +126,7 @@ func (w *watermark) keep(ctx context.Context) {
 		w.sending.Lock()
 		// A copy that stands by has nothing to say, and must not overrule the one that works.
 		changed := !at.Equal(w.sent) || w.hasNews()
-		if w.failing || changed || w.relays() {
+		if w.failing.Load() || changed || w.relays() {
 			w.send(ctx, at)
 		}
 		w.sending.Unlock()
@@ -148,13 +150,6 @@ func (w *watermark) accepted() int64 {
 	w.sending.Lock()
 	defer w.sending.Unlock()
 	return w.said.changes
-}
-
-// isTaken reports whether Spex has taken the last watermark.
-func (w *watermark) isTaken() bool {
-	w.sending.Lock()
-	defer w.sending.Unlock()
-	return !w.failing
 }
 
 // tell sends the news until no more is owed.
@@ -216,7 +211,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
 		Source: w.Mapping.Name, Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
-		Unread: n.unread,
+		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0,
 	}
 	req.Records = w.books.report(w.said.changes)
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
@@ -239,13 +234,13 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	switch {
 	case err == nil:
 		w.sent, w.said = at, n
-	case w.failing || outage: // the lanes report outages
+	case w.failing.Load() || outage: // the lanes report outages
 	case errors.Is(err, client.ErrFeatureLevel):
 		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
 	default:
 		w.Log.Warn("Spex does not take the watermark, so deadlines and timeouts may pass too early or wait", "error", w.Describe(err))
 	}
-	w.failing = err != nil
+	w.failing.Store(err != nil)
 	return resp
 }
 
@@ -267,7 +262,7 @@ func (w *watermark) end(ctx context.Context, complete bool, failure error) error
 			w.stopped = errors.New("stopped at a bad record")
 		}
 		w.Log.Info("deadlines and timeouts wait until this mapping runs again; if it will not, run '" + release + "'")
-		if w.owesDoubts() || !w.failing && w.hasNews() {
+		if w.owesDoubts() || !w.failing.Load() && w.hasNews() {
 			return w.sendLast(ctx, w.sent)
 		}
 		return nil

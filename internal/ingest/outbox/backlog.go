@@ -7,10 +7,12 @@ import (
 
 // A backlog describes the rows that wait.
 type backlog struct {
-	// first and last are their lowest and highest number, or 0.
+	// first is their lowest number, or 0. No row has a number beyond last.
 	first, last int64
 	// since is the time of the first row, or else the present, by the clock of the database. It is zero if that is not known.
 	since time.Time
+	// behindRefused is set if an earlier row is kept aside.
+	behindRefused bool
 }
 
 // rows is an upper bound: a count would read the whole table.
@@ -23,17 +25,28 @@ func (b backlog) rows() int64 {
 
 // backlog returns the rows that wait, as far as they are committed.
 func (s *session) backlog(ctx context.Context) (backlog, error) {
-	found, err := s.run(ctx, `select %[1]s, oldest.n, %[2]s, (select max(n) from %[3]s) from (select 1 as one) as anyway
+	found, err := s.run(ctx, `select %[1]s, oldest.n, %[2]s, (select max(n) from %[3]s), (select length(refused) from %[3]s where n > 0 order by n limit 1)
+		from (select 1 as one) as anyway
 		left join (select n, created_at from %[3]s where n > 0 and refused is null order by n limit 1) as oldest on true`,
 		s.micros(s.now), s.micros("oldest.created_at"), s.quoted)
 	if err != nil {
 		return backlog{}, err
 	}
-	now, first := timeOf(found[0][0]), numberOf(found[0][1])
-	if first == 0 {
-		return backlog{since: now}, nil
+	columns := found[0]
+	b := backlog{since: timeOf(columns[0]), first: numberOf(columns[1]), last: numberOf(columns[3])}
+	b.behindRefused = columns[4] != ""
+	if b.first != 0 {
+		b.since = earliest(b.since, timeOf(columns[2]))
 	}
-	return backlog{first, numberOf(found[0][3]), earliest(now, timeOf(found[0][2]))}, nil
+	return b, nil
+}
+
+// HasWaitingRows reports whether committed rows wait for a relay.
+func (t Table) HasWaitingRows(ctx context.Context) (bool, error) {
+	s := t.session()
+	defer s.close()
+	b, err := s.backlog(ctx)
+	return b.first != 0, err
 }
 
 // openWriters allows for the rows of open transactions, so that a late commit misses no deadline. The zero value is ready.

@@ -50,15 +50,17 @@ func (l *lease) renew(ctx context.Context) error {
 	return err
 }
 
-// claim returns what the row says after an attempt to take it.
+// claim returns what the row says after an attempt to take it. A copy that is cut off from Spex lets its lease run out.
 func (l *lease) claim(ctx context.Context) (holder, destination string, err error) {
 	s := l.session
 	me := s.literal(l.holder)
-	age := fmt.Sprintf("abs(%s - %s)", s.micros(s.now), s.micros("created_at")) // a clock may go back
-	_, err = s.run(ctx, "update %s set id = %s, created_at = %s where n = %d and (id = %s or %s > %d)",
-		s.quoted, me, s.now, ownRow, me, age, leaseTime/time.Microsecond)
-	if err != nil {
-		return "", "", err
+	if l.sink.Reaches() {
+		age := fmt.Sprintf("abs(%s - %s)", s.micros(s.now), s.micros("created_at")) // a clock may go back
+		_, err = s.run(ctx, "update %s set id = %s, created_at = %s where n = %d and (id = %s or %s > %d)",
+			s.quoted, me, s.now, ownRow, me, age, leaseTime/time.Microsecond)
+		if err != nil {
+			return "", "", err
+		}
 	}
 	for range 2 {
 		found, err := s.run(ctx, "select id, step from %s where n = %d", s.quoted, ownRow)

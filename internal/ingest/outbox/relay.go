@@ -126,6 +126,9 @@ func (r relay) tend(ctx context.Context, l *lease, h *health) error {
 				status.Lag, status.LagUnit = left.rows(), source.Records
 				source.Reached(l.sink, left.since, true)
 			}
+			if left.behindRefused {
+				status.Unread = "Rows are kept aside until you send them again or delete them: see 'spex outbox refused'"
+			}
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -18,6 +18,8 @@ type Ready struct {
 // A Receiver is the Sink of a source that has steps. Its own methods wait out outages, and may be called concurrently with all others.
 type Receiver interface {
 	Sink
+	// Reaches reports at once whether Spex takes the requests of this copy.
+	Reaches() bool
 	// Missing takes what can be read of malformed steps. It returns when Spex has marked their instances.
 	Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error
 	// Resume says that the source has kept the name of another Destination, or none. It returns when Spex knows of the gap, if

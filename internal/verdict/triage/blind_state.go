@@ -110,7 +110,7 @@ func identify(b *spexv1.BlindSpot) {
 		reason = strconv.FormatUint(b.Count, 10)
 	case b.Kind == Refused && slices.Contains(malformed, reason):
 		l.remedy = "The response to each step had the details. Spex may not recognise a corrected step, so this line can stay."
-	case b.Kind == SourceLost && strings.HasPrefix(b.Source, settle.OutboxPrefix):
+	case b.Kind == SourceLost && reason != "" && strings.HasPrefix(b.Source, settle.OutboxPrefix):
 		l.marks, l.remedy = ofEvents, "To send a row again, set its column refused to NULL."
 	case b.Kind == SourceLost && reason != "":
 		l.marks, l.remedy = ofEvents, sourceLosses[reason].remedy

@@ -48,7 +48,10 @@ type SetWatermarkRequest struct {
 	Unread string `protobuf:"bytes,10,opt,name=unread,proto3" json:"unread,omitempty"`
 	// The records of this run that no shard has counted. From feature level 10 on, it replaces skipped. Leave out the counts of a
 	// reason and an input while none of them has changed.
-	Records       *SourceRecords `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
+	Records *SourceRecords `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
+	// Besides specs, the source may have steps for any specification of the namespace, also for one that is applied while the source is
+	// stopped. It has no effect below feature level 11, or for a caller whose role covers only some specifications.
+	AllSpecs      bool `protobuf:"varint,12,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,6 +161,13 @@ func (x *SetWatermarkRequest) GetRecords() *SourceRecords {
 		return x.Records
 	}
 	return nil
+}
+
+func (x *SetWatermarkRequest) GetAllSpecs() bool {
+	if x != nil {
+		return x.AllSpecs
+	}
+	return false
 }
 
 // SourceRecords counts the records of a run that became no step, or whose step was refused. The shards count all other steps.
@@ -651,7 +661,7 @@ var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x02\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x02\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -666,7 +676,8 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	"\x03run\x18\t \x01(\x04R\x03run\x12\x16\n" +
 	"\x06unread\x18\n" +
 	" \x01(\tR\x06unread\x120\n" +
-	"\arecords\x18\v \x01(\v2\x16.spex.v1.SourceRecordsR\arecords\"\\\n" +
+	"\arecords\x18\v \x01(\v2\x16.spex.v1.SourceRecordsR\arecords\x12\x1b\n" +
+	"\tall_specs\x18\f \x01(\bR\ballSpecs\"\\\n" +
 	"\rSourceRecords\x12,\n" +
 	"\x06counts\x18\x01 \x03(\v2\x14.spex.v1.RecordCountR\x06counts\x12\x1d\n" +
 	"\n" +

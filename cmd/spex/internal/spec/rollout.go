@@ -50,7 +50,8 @@ func newSpecRolloutCommand(a *cli.App) *cobra.Command {
 Running instances move to that version. An instance keeps both ways if the version lacks
 its state, or could accuse it of its past, or would prune it sooner. The command may be
 interrupted and repeated. It changes nothing while 'spex deviations' has an open line about
-a source that is behind, since that source may still have steps of the other code.`
+a source that is behind, since that source may still have steps of the other code. It first
+waits for the steps that are in outboxes.`
 	end := func(action spexv1.RolloutAction, cmd *cobra.Command) *cobra.Command {
 		cmd.Args = cli.ExactArgs("NAME")
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -104,6 +105,9 @@ func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []st
 }
 
 func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, action spexv1.RolloutAction) error {
+	if err := view.AwaitOutboxes(ctx, a, c, name, func() {}); err != nil {
+		return err
+	}
 	list, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, Limit: 1})
 	if err != nil {
 		return err

@@ -29,6 +29,10 @@ func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay
 	if err != nil {
 		return nil, err
 	}
+	if waiting, _ := m.Source.Outbox.Table.HasWaitingRows(ctx); waiting { // the relay reports a table that cannot be read
+		return nil, fmt.Errorf("the table %s has rows from before the command, which spex dev would judge and delete: "+
+			"if DATABASE_URL names the database of your tests, run 'DELETE FROM %[1]s' first", o.outbox.Table)
+	}
 	c, err := node.dial(ctx, a.Namespace())
 	if err != nil {
 		return nil, err

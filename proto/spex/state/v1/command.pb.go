@@ -1625,9 +1625,11 @@ type Watermark struct {
 	SkippedRun uint64 `protobuf:"varint,11,opt,name=skipped_run,json=skippedRun,proto3" json:"skipped_run,omitempty"`
 	GapRun     uint64 `protobuf:"varint,12,opt,name=gap_run,json=gapRun,proto3" json:"gap_run,omitempty"`
 	// Those of SetWatermarkRequest. gap_reason stays with gaps.
-	WaitsFor      string `protobuf:"bytes,13,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	GapReason     string `protobuf:"bytes,14,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
-	Unread        string `protobuf:"bytes,15,opt,name=unread,proto3" json:"unread,omitempty"`
+	WaitsFor  string `protobuf:"bytes,13,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	GapReason string `protobuf:"bytes,14,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
+	Unread    string `protobuf:"bytes,15,opt,name=unread,proto3" json:"unread,omitempty"`
+	// A new specification of the namespace begins with a copy. From feature level 11 on.
+	AllSpecs      bool `protobuf:"varint,16,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1765,6 +1767,13 @@ func (x *Watermark) GetUnread() string {
 		return x.Unread
 	}
 	return ""
+}
+
+func (x *Watermark) GetAllSpecs() bool {
+	if x != nil {
+		return x.AllSpecs
+	}
+	return false
 }
 
 // SourceMemo is a memo with what its SetMemoRequest said.
@@ -7475,7 +7484,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\bRunCount\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\x06R\x05input\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x04R\x05count\"\x94\x03\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\"\xb1\x03\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -7495,7 +7504,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\twaits_for\x18\r \x01(\tR\bwaitsFor\x12\x1d\n" +
 	"\n" +
 	"gap_reason\x18\x0e \x01(\tR\tgapReason\x12\x16\n" +
-	"\x06unread\x18\x0f \x01(\tR\x06unread\"\xb4\x01\n" +
+	"\x06unread\x18\x0f \x01(\tR\x06unread\x12\x1b\n" +
+	"\tall_specs\x18\x10 \x01(\bR\ballSpecs\"\xb4\x01\n" +
 	"\n" +
 	"SourceMemo\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
