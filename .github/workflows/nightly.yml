@@ -24,6 +24,7 @@ jobs:
           - full-broken
           - full-upgrade
           - full-postgres
+          - full-outbox
           - full-race
           - full-race-slow
           - fuzz

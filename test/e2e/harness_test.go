@@ -48,6 +48,9 @@ func TestMain(m *testing.M) {
 	if text := os.Getenv(replicaProgram); text != "" {
 		os.Exit(runReplica(text))
 	}
+	if text := os.Getenv(outboxProgram); text != "" {
+		os.Exit(runOutboxService(text))
+	}
 	if os.Getenv(driverProgram) != "" {
 		os.Exit(runDriver())
 	}

@@ -1,0 +1,99 @@
+//go:build e2e && linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// handshake returns a shell command that makes a file, and ends when somebody has removed the file.
+func handshake(file string) string {
+	return fmt.Sprintf("touch %q; while [ -e %[1]q ]; do sleep 0.05; done", file)
+}
+
+// during does something while the command of a handshake runs.
+func (s *outboxScene) during(file string, do func()) {
+	s.Helper()
+	s.await(file, func() bool {
+		_, err := os.Stat(file)
+		return err == nil
+	})
+	do()
+	s.must(os.Remove(file))
+}
+
+func (s *outboxScene) wantResult(r result, status int, says string) {
+	s.Helper()
+	if r.code != status || !strings.Contains(r.stdout+r.stderr, says) {
+		s.Errorf("exit status %d, want %d and %q:\n%s%s", r.code, status, says, r.stdout, r.stderr)
+	}
+}
+
+// runDev lets `spex dev` check a command that ends right after the function.
+func (s *outboxScene) runDev(do func()) result {
+	file := filepath.Join(s.TempDir(), "running")
+	dev := s.spex.startSpex("dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--fail-on-unchecked", "--", "sh", "-c", handshake(file))
+	s.during(file, do)
+	return dev.wait()
+}
+
+// dev: the last commit of a test suite has a backlog. The runs follow one another on one table.
+func (s *outboxScene) dev() {
+	commit := func(rows ...string) func() {
+		return func() { s.must(s.uncommitted(rows...).Commit()) }
+	}
+	s.wantResult(s.runDev(commit(append(backlogRows(700), payRow("order-699"))...)), 1, "order-699")
+	s.wantResult(s.runDev(commit(orderRows("a", "b")...)), 0, "6 steps of 2 instances")
+	if !s.empty() {
+		s.Error("rows remain")
+	}
+	s.wantResult(s.runDev(commit(append(orderRows("a"), "{")...)), 1, "spex outbox refused")
+}
+
+// devWithRowsLeft: the relay loses its rights before the last row.
+func (s *outboxScene) devWithRowsLeft() {
+	r := s.runDev(func() {
+		s.deliver(orderRows("a")...)
+		s.exec("revoke select on spex_outbox from relay")
+		s.insert(payRow("a"))
+	})
+	if r.code == 0 || !strings.Contains(r.stdout+r.stderr, "outbox") {
+		s.Errorf("exit status %d, want a failure that names the outbox:\n%s%s", r.code, r.stdout, r.stderr)
+	}
+}
+
+// drillWaits: a double payment is committed during a fault, and is still in the table when the drill would end.
+func (s *outboxScene) drillWaits() {
+	relay := s.startRelay()
+	s.deliver(orderRows("a")...)
+	dir := s.TempDir()
+	begins, ends := filepath.Join(dir, "begins"), filepath.Join(dir, "ends")
+	agent := s.startAgent("shop", nil, "--isolate-command", handshake(begins), "--connect-command", handshake(ends), "--", "sleep", "600")
+	drill := s.spex.startSpex("drill", "--no-load", "--agent", "shop=http://"+agent.client, "-o", "json",
+		"--faults", "isolate", "--count", "1", "--hold", "0s", "--settle", "1s")
+	s.during(begins, func() { s.must(relay.Signal(syscall.SIGSTOP)) })
+	s.during(ends, func() { s.insert(payRow("a")) })
+	wait(500 * time.Millisecond)
+	s.insert(orderRows("b")...)
+	wait(2 * time.Second)
+	s.must(relay.Signal(syscall.SIGCONT))
+	r := drill.wait()
+	faults := decode[drillReport](s.T, r.stdout).Faults
+	if r.code != 1 || len(faults) != 1 || faults[0].Deviations.Count != 1 {
+		s.Errorf("exit status %d, want 1 and a deviation during the fault:\n%s%s", r.code, r.stdout, r.stderr)
+	}
+}
+
+// gateWaits: a gate starts right after the commit of a double payment.
+func (s *outboxScene) gateWaits() {
+	s.startRelay()
+	s.deliver(orderRows("a")...)
+	s.spex.spex("deviations", "--fail-on-deviation", "--fail-on-unchecked")
+	s.must(s.uncommitted(append(backlogRows(700), payRow("order-699"))...).Commit())
+	s.wantResult(s.spex.startSpex("deviations", "--fail-on-deviation").wait(), 1, "order-699")
+}
