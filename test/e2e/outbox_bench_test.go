@@ -44,9 +44,7 @@ func BenchmarkOutbox(b *testing.B) {
 			spex.Kill()
 
 			m.startSpex()
-			for some := range slices.Chunk(rows, 1000) {
-				m.exec("insert into spex_outbox (step) values ('" + strings.Join(some, "'), ('") + "')")
-			}
+			m.must(m.uncommitted(rows...).Commit())
 			began := time.Now()
 			relay := m.start("ingest", "--outbox", "spex_outbox")
 			for !m.empty() {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -180,13 +181,13 @@ func (d *outboxDatabase) insert(rows ...string) {
 	}
 }
 
-// uncommitted inserts rows in a transaction, and leaves it open.
+// uncommitted inserts rows in a transaction, and leaves it open. The rows have no apostrophes or backslashes.
 func (d *outboxDatabase) uncommitted(rows ...string) *sql.Tx {
 	d.tb.Helper()
 	tx, err := d.db.BeginTx(d.tb.Context(), nil)
 	d.must(err)
-	for _, row := range rows {
-		_, err := tx.Exec(d.service.insertStatement(), row)
+	for some := range slices.Chunk(rows, 1000) {
+		_, err := tx.Exec("insert into spex_outbox (step) values ('" + strings.Join(some, "'), ('") + "')")
 		d.must(err)
 	}
 	return tx

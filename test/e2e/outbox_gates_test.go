@@ -55,6 +55,21 @@ func (s *outboxScene) dev() {
 	s.wantResult(s.runDev(commit(append(orderRows("a"), "{")...)), 1, "spex outbox refused")
 }
 
+// longTransaction is longer than Spex waits before it lists a source as behind.
+const longTransaction = 13 * time.Second
+
+func (s *outboxScene) commitSlowly(rows ...string) {
+	tx := s.uncommitted(rows...)
+	wait(longTransaction)
+	s.must(tx.Commit())
+}
+
+// devAfterLongTransaction: the rows are old when the command ends, but nothing keeps the relay from them.
+func (s *outboxScene) devAfterLongTransaction() {
+	r := s.runDev(func() { s.commitSlowly(backlogRows(300)...) })
+	s.wantResult(r, 0, "900 steps of 300 instances")
+}
+
 // devWithRowsLeft: the relay loses its rights before the last row.
 func (s *outboxScene) devWithRowsLeft() {
 	r := s.runDev(func() {
@@ -89,11 +104,11 @@ func (s *outboxScene) drillWaits() {
 	}
 }
 
-// gateWaits: a gate starts right after the commit of a double payment.
+// gateWaits: a gate starts right after the late commit of a double payment.
 func (s *outboxScene) gateWaits() {
 	s.startRelay()
 	s.deliver(orderRows("a")...)
 	s.spex.spex("deviations", "--fail-on-deviation", "--fail-on-unchecked")
-	s.must(s.uncommitted(append(backlogRows(700), payRow("order-699"))...).Commit())
+	s.commitSlowly(append(backlogRows(700), payRow("order-699"))...)
 	s.wantResult(s.spex.startSpex("deviations", "--fail-on-deviation").wait(), 1, "order-699")
 }

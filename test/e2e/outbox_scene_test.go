@@ -63,6 +63,7 @@ func TestOutbox(t *testing.T) {
 		{"drill-waits", (*outboxScene).drillWaits, ""},
 		{"gate-waits", (*outboxScene).gateWaits, ""},
 		{"dev", (*outboxScene).dev, "postgres"},
+		{"dev-after-long-transaction", (*outboxScene).devAfterLongTransaction, ""},
 		{"dev-with-rows-left", (*outboxScene).devWithRowsLeft, ""},
 	}
 	for _, setUp := range outboxSetUps {
@@ -264,17 +265,18 @@ func (s *outboxScene) wantAccusations(want int) {
 func (s *outboxScene) awaitUnchecked(pattern string) {
 	s.Helper()
 	want := regexp.MustCompile(pattern)
-	var last string
+	var lines string
+	defer func() {
+		if !want.MatchString(lines) {
+			s.Logf("NOT CHECKED:\n%s", lines)
+		}
+	}()
 	s.await("the lines under NOT CHECKED to match "+pattern, func() bool {
-		var lines string
+		lines = ""
 		found := s.findings()
 		for _, spot := range slices.Concat(found.GetBlindSpots(), found.GetMarkedBlindSpots()) {
 			lines += fmt.Sprintf("%s %d: %s\n", spot.GetKind(), spot.GetCount(), spot.GetText())
 		}
-		if lines != last {
-			s.Log(lines)
-		}
-		last = lines
 		return want.MatchString(lines)
 	})
 }

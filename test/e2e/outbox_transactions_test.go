@@ -65,17 +65,18 @@ func rowWith(row, fields string) string { return strings.TrimSuffix(row, "}") + 
 
 // lateCommitInTime: a step is inserted before its deadline, and committed after it.
 func (s *outboxScene) lateCommitInTime() {
-	const open = 3 * time.Second
+	open := shortOr(4*time.Second, longTransaction)
 	s.apply("express", "500ms")
 	s.startRelay()
 	s.deliver(beginRow("express", "slow"), beginRow("express", "forgotten"))
 	paid := time.Now()
-	s.insert(rowAt(payRow("slow"), paid))
+	payments := s.uncommitted(rowAt(payRow("slow"), paid), payRow("forgotten"))
 	tx := s.uncommitted(rowAt(shipRow("slow"), paid.Add(time.Millisecond)))
-	s.insert(payRow("forgotten"))
+	s.must(payments.Commit())
+	s.deliver()
 	for time.Since(paid) < open {
 		overdue := s.instance("slow").GetOverdueRules()
-		if len(overdue) > 0 && time.Since(paid) < open {
+		if len(overdue) > 0 {
 			s.Fatalf("%v is overdue while its step waits for the commit", overdue)
 		}
 		wait(100 * time.Millisecond)
