@@ -154,7 +154,8 @@ func (s *outboxScene) checkKills(faults []drillFault, want int) {
 	afterCommit := 0
 	for _, fault := range faults {
 		if fault.Error != nil || fault.Proof == nil {
-			s.Fatalf("a kill has failed: %+v", fault)
+			text, _ := json.Marshal(fault) // it was read from JSON
+			s.Fatalf("a kill has failed: %s", text)
 		}
 		var pid string
 		_, err := fmt.Sscanf(*fault.Proof, "process %s was killed", &pid)

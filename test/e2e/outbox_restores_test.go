@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -13,36 +14,47 @@ func (s *outboxScene) truncate() {
 	s.exec("truncate table spex_outbox" + s.pick(" restart identity", ""))
 }
 
-// insertNumbered commits rows, and checks the number that the last row gets.
-func (s *outboxScene) insertNumbered(want int, rows ...string) {
+// numbers are the first and the last number of some rows.
+type numbers struct{ first, last int }
+
+// insertNumbered commits rows, and returns their numbers.
+func (s *outboxScene) insertNumbered(rows ...string) numbers {
 	s.Helper()
 	tx := s.uncommitted(rows...)
-	var got int
-	s.must(tx.QueryRow("select max(n) from spex_outbox").Scan(&got))
+	var got numbers
+	query := fmt.Sprintf("select min(n), max(n) from (select n from spex_outbox order by n desc limit %d) newest", len(rows))
+	s.must(tx.QueryRow(query).Scan(&got.first, &got.last))
 	s.must(tx.Commit())
-	if got != want {
-		s.Fatalf("the last row has the number %d, want %d", got, want)
+	return got
+}
+
+// insertReusing commits rows, and checks that they get some of the used numbers. A database may skip numbers.
+func (s *outboxScene) insertReusing(used numbers, rows ...string) {
+	s.Helper()
+	got := s.insertNumbered(rows...)
+	if got.first > used.last || got.last < used.first {
+		s.Fatalf("the rows have the numbers %v, want some of %v", got, used)
 	}
 }
 
 // truncation: new rows get the numbers of delivered rows, and then of rows that the relay has read but not yet deleted.
 func (s *outboxScene) truncation() {
 	relay := s.startRelay()
-	s.insertNumbered(1, beginRow("order", "a"))
+	delivered := s.insertNumbered(slices.Insert(orderRows("b"), 0, beginRow("order", "a"))...)
 	s.deliver()
 	s.truncate()
-	s.insertNumbered(1, payRow("a"))
+	s.insertReusing(delivered, payRow("a"), shipRow("a"))
 	s.deliver()
 
 	spex := s.spex.nodes[0]
 	s.must(spex.Signal(syscall.SIGSTOP))
-	s.insertNumbered(4, orderRows("read")...)
+	read := s.insertNumbered(orderRows("read")...)
 	s.awaitMetric(relay, "waiting_steps", 3)
 	s.truncate()
-	s.insertNumbered(4, append(orderRows("b"), shipRow("a"))...)
+	s.insertReusing(read, orderRows("c", "d", "e")...)
 	s.must(spex.Signal(syscall.SIGCONT))
 	s.deliver()
-	s.wantShipped("a", "b", "read")
+	s.wantShipped("a", "b", "c", "d", "e", "read")
 }
 
 // databaseRestore: a dump brings delivered rows back under a running relay, and later rows get numbers that were used.
@@ -52,14 +64,14 @@ func (s *outboxScene) databaseRestore() {
 	dump, err := s.dump(s.name)
 	s.must(err)
 	relay := s.startRelay()
-	s.insertNumbered(5, payRow("b"))
+	delivered := s.insertNumbered(slices.Insert(orderRows("c"), 0, payRow("b"))...)
 	s.deliver()
 
 	s.must(s.script(s.name, dump))
-	s.insertNumbered(5, shipRow("b"))
-	s.deliver(orderRows("c")...)
-	s.wantShipped("a", "b", "c")
-	s.await("the 4 restored rows to be read beside the 9 others", func() bool { return relay.metric("records_total") >= 13 })
+	s.insertReusing(delivered, slices.Insert(orderRows("d"), 0, shipRow("b"))...)
+	s.deliver()
+	s.wantShipped("a", "b", "c", "d")
+	s.await("the 4 restored rows to be read beside the 12 others", func() bool { return relay.metric("records_total") >= 16 })
 }
 
 // spexRestore: the rows since the backup are deleted, so nobody can deliver them again.
