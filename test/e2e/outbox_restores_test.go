@@ -43,6 +43,7 @@ func (s *outboxScene) truncation() {
 	delivered := s.insertNumbered(slices.Insert(orderRows("b"), 0, beginRow("order", "a"))...)
 	s.deliver()
 	s.truncate()
+	s.awaitMetric(relay, "gaps_total", 1)
 	s.insertReusing(delivered, payRow("a"), shipRow("a"))
 	s.deliver()
 
