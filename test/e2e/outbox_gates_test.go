@@ -53,6 +53,12 @@ func (s *outboxScene) dev() {
 		s.Error("rows remain")
 	}
 	s.wantResult(s.runDev(commit(append(orderRows("a"), "{")...)), 1, "spex outbox refused")
+
+	s.insert(orderRows("earlier")...)
+	s.wantResult(s.spex.startSpex("dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--", "true").wait(), 3, "rows from before")
+	if n := s.count(waitingRows); n != 3 {
+		s.Errorf("%d of 3 earlier rows remain", n)
+	}
 }
 
 // longTransaction is longer than Spex waits before it lists a source as behind.
@@ -111,4 +117,21 @@ func (s *outboxScene) gateWaits() {
 	s.spex.spex("deviations", "--fail-on-deviation", "--fail-on-unchecked")
 	s.commitSlowly(append(backlogRows(700), payRow("order-699"))...)
 	s.wantResult(s.spex.startSpex("deviations", "--fail-on-deviation").wait(), 1, "order-699")
+}
+
+// rolloutWaits: a step of the old code is still in the table when the rollout is to finish.
+func (s *outboxScene) rolloutWaits() {
+	s.startRelay()
+	s.deliver(beginRow("order", "a"), payRow("a"))
+	packing := strings.Replace(string(outboxSpec("order", "1h")), "[paid, ship,", "[paid, pack, packed], [packed, ship,", 1)
+	file := filepath.Join(s.TempDir(), "order.yaml")
+	s.must(os.WriteFile(file, []byte(packing), 0o600))
+	s.spex.spex("spec", "apply", "--rollout", file)
+	tx := s.uncommitted(shipRow("a"))
+	finish := s.spex.startSpex("spec", "rollout", "finish", "order")
+	wait(3 * time.Second)
+	s.must(tx.Commit())
+	s.wantResult(finish.wait(), 0, "order")
+	s.deliver()
+	s.wantShipped("a")
 }

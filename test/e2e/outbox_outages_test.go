@@ -3,7 +3,12 @@
 package e2e
 
 import (
+	"context"
+	"io"
+	"net"
 	"net/http"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -117,4 +122,45 @@ func (s *outboxScene) standby() {
 	s.deliver(shipRow("b"))
 	s.wantShipped("a", "b")
 	s.awaitAllChecked()
+}
+
+// cutOffRelay: the first copy reaches the database, but not Spex.
+func (s *outboxScene) cutOffRelay() {
+	link, cut := context.WithCancel(s.Context())
+	defer cut()
+	direct := s.spex.env
+	s.spex.env = append(slices.Clone(direct), "SPEX_ADDR="+s.forward(link, s.spex.nodes[0].client))
+	first := s.startRelay()
+	s.deliver(beginRow("order", "a"))
+	s.spex.env = direct
+	s.awaitMetric(s.startRelay(), "standby", 1)
+	cut()
+	s.deliver(payRow("a"), shipRow("a"))
+	s.awaitMetric(first, "standby", 1)
+	s.wantShipped("a")
+}
+
+// forward returns an address that leads to another until ctx ends.
+func (s *outboxScene) forward(ctx context.Context, to string) string {
+	listener, err := net.Listen("tcp", freePorts(s.T, 1)[0])
+	s.must(err)
+	var running sync.WaitGroup
+	s.Cleanup(running.Wait)
+	closeLater := func(c io.Closer) { context.AfterFunc(ctx, func() { _ = c.Close() }) }
+	closeLater(listener)
+	running.Go(func() {
+		for {
+			in, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			closeLater(in)
+			if out, err := net.Dial("tcp", to); err == nil {
+				closeLater(out)
+				running.Go(func() { _, _ = io.Copy(in, out) })
+				running.Go(func() { _, _ = io.Copy(out, in) })
+			}
+		}
+	})
+	return listener.Addr().String()
 }

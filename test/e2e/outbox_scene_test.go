@@ -59,6 +59,8 @@ func TestOutbox(t *testing.T) {
 		{"spex-down", (*outboxScene).spexDown, "mariadb"},
 		{"stopped-relay", (*outboxScene).stoppedRelay, ""},
 		{"standby", (*outboxScene).standby, "pgbouncer"},
+		{"cut-off-relay", (*outboxScene).cutOffRelay, ""},
+		{"rollout-waits", (*outboxScene).rolloutWaits, ""},
 		{"spex-restore", (*outboxScene).spexRestore, ""},
 		{"drill-waits", (*outboxScene).drillWaits, ""},
 		{"gate-waits", (*outboxScene).gateWaits, ""},
