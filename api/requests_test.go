@@ -266,7 +266,7 @@ func apiRules() map[string]requestRules {
 		"SetWatermark": {
 			&spexv1.SetWatermarkRequest{Source: "s"},
 			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil,
+			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil, "all_specs": nil,
 				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"records": {

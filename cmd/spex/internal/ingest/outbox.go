@@ -90,7 +90,7 @@ func newOutboxSQLCommand(a *cli.App) *cobra.Command {
 		if err != nil {
 			return cli.Usagef("%v", err)
 		}
-		return a.Emit(outboxSQLJSON{text}, func(w io.Writer, _ cli.Painter) { _, _ = io.WriteString(w, text) })
+		return a.Emit(outboxSQLJSON{text}, func(w io.Writer, _ cli.Painter) { cli.Printf(w, "%s", cli.Painted(text)) })
 	}
 	return cmd
 }
