@@ -26,6 +26,7 @@ var postgresSQL = dialect{
 	now:         "statement_timestamp()",
 	unlessThere: "on conflict do nothing",
 	deleteRows:  "delete",
+	covering:    func(n []int64) string { return fmt.Sprintf("n between %d and %d", n[0], n[len(n)-1]) },
 	micros:      postgresMicros,
 	literal:     func(text string) string { return "E'" + postgresEscapes.Replace(text) + "'" },
 	findWriters: func(table string) string {

@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -119,11 +118,11 @@ func (s *session) remove(ctx context.Context, page []row) error {
 
 // among returns the condition for some rows. After a truncation or a restore, other rows have their numbers.
 func (s *session) among(rows []*row) string {
-	numbers, ids := make([]string, len(rows)), make([]string, len(rows))
+	numbers, ids := make([]int64, len(rows)), make([]string, len(rows))
 	for i, w := range rows {
-		numbers[i], ids[i] = strconv.FormatInt(w.n, 10), s.literal(w.id)
+		numbers[i], ids[i] = w.n, s.literal(w.id)
 	}
-	return "n in (" + strings.Join(numbers, ",") + ") and id in (" + strings.Join(ids, ",") + ")"
+	return s.covering(numbers) + " and id in (" + strings.Join(ids, ",") + ")"
 }
 
 // storable returns a reason in printable ASCII, which every encoding of a database has.

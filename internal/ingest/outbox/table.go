@@ -29,6 +29,8 @@ type dialect struct {
 	unlessThere string
 	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.
 	deleteRows, byKey string
+	// covering returns a condition that finds the rows with some ascending numbers, and waits for no other row. It may cover more rows.
+	covering func(numbers []int64) string
 	// micros returns the expression for the microseconds of a time since 1970.
 	micros  func(time string) string
 	literal func(text string) string

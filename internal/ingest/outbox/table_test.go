@@ -38,3 +38,19 @@ func TestOutboxesHaveNamesOfTheirOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestARangeOfMySQLEndsBeforeARowOfThePage(t *testing.T) {
+	for _, tt := range []struct {
+		numbers []int64
+		want    string
+	}{
+		{[]int64{7}, "(n = 7)"},
+		{[]int64{1, 3, 5}, "(n = 1 or n = 3 or n = 5)"},
+		{[]int64{1, 2, 3, 4}, "(n between 1 and 3 or n = 4)"},
+		{[]int64{1, 2, 4, 6, 7, 8}, "(n between 1 and 1 or n = 2 or n = 4 or n between 6 and 7 or n = 8)"},
+	} {
+		if got := mysqlCovering(tt.numbers); got != tt.want {
+			t.Errorf("%v gives %s, want %s", tt.numbers, got, tt.want)
+		}
+	}
+}
