@@ -1,6 +1,6 @@
 import { AssertionError } from "node:assert";
 import { timestamp, uuid7 } from "./clock.js";
-import { senderOf, withCause } from "./context.js";
+import { headerText, senderOf, withCause } from "./context.js";
 import { Courier, WAIT_MS } from "./courier.js";
 import { type CallOptions, type Event, flawOf, stepOf } from "./encoding.js";
 import { ErrorLog } from "./log.js";
@@ -9,6 +9,7 @@ import type { Entry } from "./queue.js";
 import { Scopes } from "./scopes.js";
 import {
   type BeginOptions,
+  type HeaderValue,
   type Id,
   type Lenient,
   type Options,
@@ -74,7 +75,8 @@ export class Spex {
   async verify(id: Id, ...more: Id[]): Promise<void> {
     if (!this.#courier) throw new AssertionError({ message: `${DISABLED}: run the tests under 'spex dev'` });
     const { queue, transport } = this.#courier;
-    const names = [id, ...more].map((each) => this.#scopes.apply(String(each)));
+    const names = [id, ...more].map((each) => this.#scopes.apply(idOf(each)));
+    if (names.includes("")) throw new AssertionError({ message: "an id is unusable: give a text or a number" });
     const flushed = await this.flush();
     const lines = flushed ? [] : ["steps have not reached Spex: run the tests under 'spex dev'"];
     const gaveUp = queue.dropped + queue.refused > 0;
@@ -94,8 +96,9 @@ export class Spex {
   }
 
   /** Returns the `baggage` header for a message that follows from a step. It keeps the rest of an incoming header. */
-  baggage(id: Id, requestId: Id, incoming = ""): string {
-    return withCause(incoming, this.#namespace, this.#scopes.apply(String(id)), requestIdOf(requestId));
+  baggage(id: Id, requestId: Id, incoming: HeaderValue = ""): string {
+    const instance = this.#scopes.apply(idOf(id));
+    return withCause(headerText(incoming), this.#namespace, instance, requestIdOf(requestId) ?? "");
   }
 
   /** How many entries wait for Spex, and how many steps and fields this client has dropped. */

@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { unescape as decode, escape as encode } from "node:querystring";
 import { isUint8Array } from "node:util/types";
 import type { Options } from "./types.js";
-import { textOf } from "./values.js";
+import { isEncodable, textOf } from "./values.js";
 
 /** How many causes a step may name. */
 export const MAX_CAUSES = 16;
@@ -44,7 +44,8 @@ function headerPairs(list: unknown[]): unknown[][] {
   });
 }
 
-function headerText(value: unknown): string {
+/** Returns the value of a header, which may be absent, bytes or a list. */
+export function headerText(value: unknown): string {
   if (Array.isArray(value)) return value.map(headerText).join(",");
   return String(isUint8Array(value) ? Buffer.from(value) : (value ?? ""));
 }
@@ -100,12 +101,15 @@ export function causesOf(headers: unknown, namespace: string, id: string): strin
   return [...new Set(requests)].slice(0, MAX_CAUSES);
 }
 
-/** Returns a baggage header in which a request replaces the causes of its instance. */
+/** Returns a baggage header in which a request replaces the causes of its instance. "" only removes them. */
 export function withCause(baggage: string, namespace: string, id: string, request: string): string {
   const others = causesIn(baggage).filter(([instance]) => !isInstance(instance, namespace, id));
-  const causes = [[`${encode(namespace)}/${encode(id)}`, encode(request)], ...others].slice(0, MAX_CAUSES);
-  const member = encode(causes.map((cause) => cause.join("=")).join("&"));
-  return [...baggage.split(",").filter((other) => !/^\s*(spex\s*=|$)/.test(other)), `spex=${member}`].join(",");
+  const isUsable = id !== "" && request !== "" && isEncodable(id);
+  const own = isUsable ? [[`${encode(namespace)}/${encode(id)}`, encode(request)]] : [];
+  const causes = [...own, ...others].slice(0, MAX_CAUSES);
+  const members = baggage.split(",").filter((other) => !/^\s*(spex\s*=|$)/.test(other));
+  if (causes.length > 0) members.push(`spex=${encode(causes.map((cause) => cause.join("=")).join("&"))}`);
+  return members.join(",");
 }
 
 /** A name that only this process has. It is random: process ids repeat in containers. */

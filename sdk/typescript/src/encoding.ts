@@ -1,4 +1,5 @@
 // Turns the arguments of a call into a step. An unusable option costs that option.
+import { isUint8Array } from "node:util/types";
 import { causesOf, MAX_CAUSES, traceOf } from "./context.js";
 import { fieldsOf } from "./fields.js";
 import { BEGINNING } from "./missing.js";
@@ -61,7 +62,7 @@ export function stepOf(namespace: string, id: string, event: Event, options: Cal
     return undefined;
   };
   const begins = "spec" in event;
-  const requestId = read("requestId", (value) => requestIdOf(value || "")) || undefined;
+  const requestId = read("requestId", requestIdOf) || undefined;
   const adopt = read("adopt", specOf);
   const incoming = read("headers", (headers) => ({
     causes: causesOf(headers, namespace, id),
@@ -139,8 +140,9 @@ function timeOf(value: unknown): string | undefined {
 }
 
 function afterOf(value: unknown, own: string | undefined, losses: string[]): string[] {
-  const given = typeof value === "object" ? [...(value as Iterable<unknown>)] : [value];
-  const ids = given.map((cause) => (isAbsent(cause) ? "" : requestIdOf(textOf(cause) || cause)));
+  const isList = typeof value === "object" && Symbol.iterator in (value as object) && !isUint8Array(value);
+  const given = isList ? [...(value as Iterable<unknown>)] : [value];
+  const ids = given.map((cause) => (isAbsent(cause) ? "" : (requestIdOf(cause) ?? "")));
   const others = ids.filter((id) => id !== own);
   const distinct = others.length > MAX_CAUSES ? [...new Set(others)] : others;
   const kept = distinct.filter(Boolean).slice(-MAX_CAUSES);

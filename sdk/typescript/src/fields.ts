@@ -1,7 +1,6 @@
 // Fits `data` and `meta` into the limits of Spex.
-import { isDate } from "node:util/types";
-import type { StepOptions, Values } from "./types.js";
-import { isEncodable, isName } from "./values.js";
+import { isMap } from "node:util/types";
+import { idOf, isEncodable, isName, ownTextOf } from "./values.js";
 
 /** This field names the fields that were left out, so that Spex leaves their rules unchecked. */
 const DROPPED = "__dropped__";
@@ -10,17 +9,37 @@ const MAX_DROPPED_BYTES = 128;
 const LIMITS = { data: { fields: 16, bytes: 1 << 10 }, meta: { fields: 64, bytes: 8 << 10 } };
 
 type Field = { name: string; text: string; bytes: number };
-type Source = Pick<StepOptions, "data"> & { meta?: Values };
+type Source = { data?: unknown; meta?: unknown };
+type Values = Record<string, unknown>;
 
 /** Returns the texts of an option's values. It adds a sentence to `losses` for each value that it leaves out. */
 export function fieldsOf(options: Source, option: keyof Source, losses: string[]): Record<string, string> | undefined {
   try {
     const values = options[option];
-    return values ? fit(values, option, losses) : undefined;
+    return values ? fit(recordOf(values), option, losses) : undefined;
   } catch {
-    losses.push(`${option} cannot be read: give a plain object`);
+    losses.push(`${option} cannot be read: give a plain object or a Map`);
     return { [DROPPED]: ANY_FIELD };
   }
+}
+
+/** Throws for what has no fields to read, since Spex would take the missing fields for absent. */
+function recordOf(values: unknown): Values {
+  if (typeof values !== "object" || values === null) throw new TypeError("the values are no object");
+  const prototype = Object.getPrototypeOf(values);
+  // Under Jest, a plain object may have the Object.prototype of another realm.
+  const isPlain = prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+  if (isPlain) return values as Values;
+  if (isMap(values)) return Object.fromEntries([...values].map(([name, value]) => [idOf(name), value]));
+  if (isSearchParams(values)) return Object.fromEntries([...values.keys()].map((name) => [name, values.getAll(name)]));
+  const isRecord = !(Symbol.iterator in values) && !("then" in values) && Object.keys(values).length > 0;
+  if (!isRecord) throw new TypeError("the object is no record of fields");
+  return values as Values;
+}
+
+/** Unlike `instanceof`, it also knows the class of jsdom. */
+function isSearchParams(values: object): values is URLSearchParams {
+  return Object.prototype.toString.call(values) === "[object URLSearchParams]";
 }
 
 function fit(values: Values, option: keyof Source, losses: string[]): Record<string, string> {
@@ -59,9 +78,9 @@ function fit(values: Values, option: keyof Source, losses: string[]): Record<str
 }
 
 /** Returns undefined for no value, and throws for an unusable one. */
-function fieldOf(name: string, value: Values[string], maxBytes: number): Field | undefined {
+function fieldOf(name: string, value: unknown, maxBytes: number): Field | undefined {
   if (value === null || value === undefined) return undefined;
-  const text = typeof value === "object" && isDate(value) ? value.toISOString() : String(value);
+  const text = ownTextOf(value);
   if (!isName(name, maxBytes) || !isEncodable(text)) throw new TypeError("Spex would refuse the field");
   return { name, text, bytes: Buffer.byteLength(name) + Buffer.byteLength(text) };
 }

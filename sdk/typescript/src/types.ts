@@ -59,7 +59,8 @@ export interface StepOptions extends EventOptions {
   adopt?: string;
 }
 
-type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
+/** The value of a header, as web frameworks and message brokers give it. */
+export type HeaderValue = string | Uint8Array | readonly (string | Uint8Array)[] | null | undefined;
 
 interface OtherForms {
   time: string;

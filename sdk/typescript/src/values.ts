@@ -1,5 +1,7 @@
 // The texts that Spex takes. Limits are in bytes of UTF-8.
+import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
+import { isDate, isUint8Array } from "node:util/types";
 
 /** The limit of an instance's id. */
 export const MAX_ID_BYTES = 512;
@@ -7,16 +9,43 @@ export const MAX_ID_BYTES = 512;
 export const MAX_NAME_BYTES = 256;
 const MAX_REQUEST_ID_BYTES = 128;
 
-/** Returns the text of a string or a number, and "" for anything else. */
+/** Returns the text of a value. It throws if there is none, since "[object Object]" would make different values equal. */
+export function ownTextOf(value: unknown): string {
+  if (typeof value === "function") throw new TypeError("a function has no text");
+  if (typeof value !== "object" || value === null) return String(value);
+  if (isDate(value)) return value.toISOString();
+  if (isUint8Array(value)) {
+    if (!isUtf8(value)) throw new TypeError("the bytes are no UTF-8");
+    return Buffer.from(value).toString();
+  }
+  const text = String(value);
+  const isDefault = Array.isArray(value) ? /\[object \w+\]/.test(text) : text === Object.prototype.toString.call(value);
+  if (!isDefault) return text;
+  const json = "toJSON" in value ? textOf(value) : "";
+  if (!json) throw new TypeError("the object has no text");
+  return json;
+}
+
+/** Returns the id of an instance: a string, a number, or the text of an object such as an ObjectId. Otherwise "". */
 export function idOf(value: unknown): string {
+  if (typeof value !== "object" || value === null) return scalarTextOf(value);
+  try {
+    return Array.isArray(value) ? "" : ownTextOf(value);
+  } catch {
+    return "";
+  }
+}
+
+/** Returns the text of a string or a number, and "" for anything else. */
+function scalarTextOf(value: unknown): string {
   if (typeof value === "string") return value;
   return typeof value === "number" || typeof value === "bigint" ? String(value) : "";
 }
 
-/** Like `idOf`, but also takes an object whose JSON is a string, such as the member of an enumeration. */
+/** Returns a name: a string, a number, or an object whose JSON is one, as for an enumeration. Otherwise "". */
 export function textOf(value: unknown): string {
   try {
-    return idOf(typeof value === "object" ? JSON.parse(JSON.stringify(value)) : value);
+    return scalarTextOf(typeof value === "object" ? JSON.parse(JSON.stringify(value)) : value);
   } catch {
     return "";
   }
@@ -34,12 +63,19 @@ export function isName(text: string, maxBytes: number): boolean {
 }
 
 /** Returns a short name for a text, which is the same in all clients. */
-export function hashOf(text: string): string {
+export function hashOf(text: string | Uint8Array): string {
   return `sha256:${createHash("sha256").update(text).digest("hex")}`;
 }
 
-/** Returns a request id as Spex gets it: its text, or the hash of a text that Spex would refuse. */
-export function requestIdOf(value: unknown): string {
-  const text = String(value);
-  return text === "" || isName(text, MAX_REQUEST_ID_BYTES) ? text : hashOf(text);
+/** Returns a request id as Spex gets it: its text, or the hash of what Spex would refuse. Otherwise undefined. */
+export function requestIdOf(value: unknown): string | undefined {
+  if (value === undefined || value === null || Number.isNaN(value)) return undefined;
+  try {
+    const isBinary = typeof value === "object" && isUint8Array(value) && !isUtf8(value);
+    if (isBinary) return hashOf(value);
+    const text = ownTextOf(value);
+    return text === "" || isName(text, MAX_REQUEST_ID_BYTES) ? text : hashOf(text);
+  } catch {
+    return undefined;
+  }
 }

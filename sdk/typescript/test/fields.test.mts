@@ -10,6 +10,15 @@ const traceparent = `00-${trace_id}-0123456789abcdef-01`;
 const LONG = "r".repeat(129);
 const HASH = `sha256:${createHash("sha256").update(LONG).digest("hex")}`;
 const BROKEN = new Proxy({}, { get: () => assert.fail(), ownKeys: () => assert.fail() });
+const BINARY = Buffer.from([0xff, 1]);
+const BINARY_HASH = `sha256:${createHash("sha256").update(BINARY).digest("hex")}`;
+const INSTANT = "2024-02-29T10:00:00.123Z";
+
+class Order {
+  get amount(): number {
+    return 5;
+  }
+}
 
 function ones(names: string): Record<string, string> {
   return Object.fromEntries([...names].map((name) => [name, "1"]));
@@ -43,6 +52,16 @@ const CASES: [object, object, number][] = [
   [{ headers: [["traceparent", Buffer.from(traceparent)]] }, { trace_id }, 0],
   [{ headers: ["Host", "shop", "Traceparent", traceparent] }, { trace_id }, 0],
   [{ headers: [{ key: "traceparent", value: traceparent }] }, { trace_id }, 0],
+  [{ data: { a: {}, b: [{}], c: BINARY, d: randomUUID } }, { data: { __dropped__: "a,b,c,d" } }, 4],
+  [{ data: { a: [1, 2], b: Buffer.from("ä"), c: { toString: () => "c" } } }, { data: { a: "1,2", b: "ä", c: "c" } }, 0],
+  [{ data: new Map([["a", 1]]), meta: new URLSearchParams("b=2&b=3") }, { data: { a: "1" }, meta: { b: "2,3" } }, 0],
+  [{ data: [1], meta: "text" }, { data: { __dropped__: "*" }, meta: { __dropped__: "*" } }, 2],
+  [{ data: Promise.resolve(), meta: new Order() }, { data: { __dropped__: "*" }, meta: { __dropped__: "*" } }, 2],
+  [{ data: Object.assign(new Order(), { a: 1 }), meta: {} }, { data: { a: "1" }, meta: {} }, 0],
+  [{ requestId: {}, after: [{}] }, {}, 2],
+  [{ requestId: 0, after: Buffer.from(LONG) }, { request_id: "0", after: [HASH] }, 0],
+  [{ requestId: new Date(INSTANT), after: [INSTANT] }, { request_id: INSTANT }, 0],
+  [{ requestId: BINARY, after: [BINARY] }, { request_id: BINARY_HASH }, 0],
   [BROKEN, { data: { __dropped__: "*" }, meta: { __dropped__: "*" } }, 10],
 ];
 
@@ -69,6 +88,28 @@ test("an unusable field is counted, and Spex takes the step", async () => {
   }
   assert.ok(await spex.close(timeoutMs));
   assert.deepEqual(reasons, ["DROPPED_FIELD"]);
+});
+
+test("an id with a text of its own names one instance in all calls", async () => {
+  const text = randomUUID();
+  const id = { toString: () => text } as never;
+  const spex = new Spex({ directory: "" });
+  spex.begin("order", id);
+  assert.equal((await spex.check(id, "checkout", { timeoutMs })).conformance, "ok");
+  await spex.verify(id, text);
+  assert.equal(spex.baggage(id, "r"), spex.baggage(text, "r"));
+  assert.equal(JSON.parse(outboxRow(id, "pay")).id, text);
+  await assert.rejects(spex.verify({} as never), /an id is unusable/);
+});
+
+test("baggage takes any value of a header, and names no cause for an unusable id", () => {
+  const spex = new Spex({ directory: "" });
+  const own = spex.baggage(1, "r");
+  assert.equal(spex.baggage(1, "r", null), own);
+  assert.equal(spex.baggage(1, "r", Buffer.from("a=1")), `a=1,${own}`);
+  assert.equal(spex.baggage(1, "r", ["a=1", Buffer.from("b=2")]), `a=1,b=2,${own}`);
+  assert.equal(spex.baggage(1, {} as never, `a=1,${own}`), "a=1");
+  assert.equal(spex.baggage({} as never, "r", own), own);
 });
 
 test("the batch takes rows as they are", async () => {
