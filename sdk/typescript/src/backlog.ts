@@ -1,5 +1,6 @@
+import { createHash } from "node:crypto";
 import * as fs from "node:fs";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { now } from "./clock.js";
 import { NAMES, type Segment, STEPS } from "./spool.js";
 import { SpexError } from "./types.js";
@@ -14,12 +15,15 @@ export class Backlog {
   readonly #held = new Set<string>();
   /** By path: when reading last failed. */
   readonly #unreadable = new Map<string, number>();
+  /** The unreadable files for which a count was handed out. */
+  readonly #counted = new Set<string>();
   /** The files still to read. The next comes last. */
   #paths: string[] = [];
   #listedAt = 0;
 
   constructor(
     directory: string,
+    private readonly namespace: string,
     private readonly isOwn: (path: string) => boolean,
     private readonly report: (error: SpexError) => void,
   ) {
@@ -50,12 +54,12 @@ export class Backlog {
     this.#paths = [...steps, ...names].reverse();
   }
 
-  /** Reads the next file that is readable. The caller releases the segment once, and once more for each line. */
+  /** Reads the next file that has something to send. The caller releases the segment once, and once more for each line. */
   take(): { segment: Segment; lines: string[] } | undefined {
     for (;;) {
       const path = this.#paths.pop();
       if (!path) return undefined;
-      const file = this.#orSkip(path, () => this.#read(path));
+      const file = this.#orSkip(path, () => this.#read(path)) ?? this.#countOf(path);
       if (file) return file;
     }
   }
@@ -86,8 +90,21 @@ export class Backlog {
     }
     this.#held.add(path);
     this.#unreadable.delete(path);
-    const writer = /([0-9a-f]{8})\.\w+$/.exec(path)?.[1] ?? "";
-    return { segment: { path, writer, holds: lines.length + 1, bytes: status.size, deletable }, lines };
+    return { segment: { path, writer: writerOf(path), holds: lines.length + 1, bytes: status.size, deletable }, lines };
+  }
+
+  /**
+   * Stands in for an unreadable file of steps with a count of one dropped step, so that Spex lists it as not checked.
+   * All clients derive the same run from the name, so Spex counts the file once. Names are of steps that have a count.
+   */
+  #countOf(path: string): { segment: Segment; lines: string[] } | undefined {
+    const isDue = path.endsWith(STEPS) && this.#unreadable.has(path) && !this.#counted.has(path);
+    if (!isDue) return undefined;
+    this.#counted.add(path);
+    this.#held.add(path);
+    const run = createHash("sha256").update(basename(path)).digest().readUIntBE(0, 6);
+    const line = JSON.stringify({ namespace: this.namespace, run, count: 1 });
+    return { segment: { path, writer: writerOf(path), holds: 2, bytes: 0, deletable: false }, lines: [line] };
   }
 
   /** Returns undefined if the file is gone or unreadable. */
@@ -102,4 +119,8 @@ export class Backlog {
       return undefined;
     }
   }
+}
+
+function writerOf(path: string): string {
+  return /([0-9a-f]{8})\.\w+$/.exec(path)?.[1] ?? "";
 }

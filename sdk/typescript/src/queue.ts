@@ -61,7 +61,7 @@ export class Queue {
       this.#spool = new Spool(directory, STEPS, 2 * maxBytes);
       this.#nameSpool = new Spool(directory, NAMES, NAME_FILE_BYTES);
       const spools = [this.#spool, this.#nameSpool];
-      this.#backlog = new Backlog(directory, (path) => spools.some((spool) => spool.has(path)), report);
+      this.#backlog = new Backlog(directory, namespace, (path) => spools.some((spool) => spool.has(path)), report);
     }
     this.findBacklog(true);
     this.recover();

@@ -83,6 +83,17 @@ test("an unreadable file is kept, a malformed line is named, and neither holds u
   assert.deepEqual(readdirSync(directory), ["0.steps"]);
 });
 
+test("Spex gets a count for an unreadable file, with the same run as from Python", async (t) => {
+  const directory = temporary(t);
+  mkdirSync(join(directory, "0.steps"));
+  const { url, counts } = await record();
+  const spex = new Spex({ url, directory, onError });
+  assert.deepEqual(readdirSync(directory), ["0.steps"]);
+  assert.ok(await spex.close(timeoutMs));
+  assert.deepEqual(counts, [{ namespace: "default", run: 74217056947196, count: 1 }]);
+  assert.equal(spex.stats.dropped, 0);
+});
+
 test("status 413 halves steps and names, and costs only a step that is too large alone", async () => {
   const { url, steps, names } = await record((body) => (body.length > 1000 ? 413 : 200));
   const spex = new Spex({ url, directory: "", onError });

@@ -22,13 +22,14 @@ export interface Recorder {
   requests: number;
   steps: Item[];
   names: Item[];
+  counts: Item[];
   /** Steps of this instance must be repeated. */
   stranded?: string;
 }
 
 /** Starts a recorder that answers with a status, or for 0 never. */
 export async function record(statusOf: (body: string) => number = () => 200): Promise<Recorder> {
-  const recorder: Recorder = { url: "", requests: 0, steps: [], names: [] };
+  const recorder: Recorder = { url: "", requests: 0, steps: [], names: [], counts: [] };
   const server = createServer(async (request, response) => {
     const body = await text(request);
     const status = statusOf(body);
@@ -41,6 +42,7 @@ export async function record(statusOf: (body: string) => number = () => 200): Pr
     const { transitions = [], dropped = [] } = JSON.parse(body) as Record<string, Item[]>;
     recorder.steps.push(...transitions.filter((step) => step.id !== recorder.stranded));
     recorder.names.push(...dropped.flatMap((item) => item.steps ?? []));
+    recorder.counts.push(...dropped.filter((item) => "run" in item));
     const retry = { error: { reason: "REASON_NO_LEADER" } };
     response.end(JSON.stringify({ results: transitions.map((step) => (step.id === recorder.stranded ? retry : {})) }));
   });
