@@ -1,5 +1,7 @@
 """The files that other processes have left in the directory, by the rules in sdk/README.md."""
 
+import hashlib
+import json
 import os
 from collections import deque
 from collections.abc import Callable
@@ -7,7 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from ._clock import monotonic, now
-from ._spool import Segment, Spool
+from ._signals import reraise_if_from_signal
+from ._spool import STEPS, Segment, Spool
 from ._types import SpexError
 
 ABANDONED_AFTER = 5.0
@@ -17,8 +20,9 @@ SCAN_EVERY = 1.0
 class Backlog:
     """Hands out one file at a time: the steps, the oldest first, and then the names. It needs the lock of the queue."""
 
-    def __init__(self, spools: list[Spool], report: Callable[[SpexError], None]) -> None:
+    def __init__(self, spools: list[Spool], namespace: str, report: Callable[[SpexError], None]) -> None:
         self._spools = spools
+        self._namespace = namespace
         self._report = report
         self._files: deque[tuple[Spool, str]] = deque()
         self._next_scan = 0.0
@@ -48,7 +52,7 @@ class Backlog:
             self.scan(also_young=False)
 
     def take(self) -> tuple[Spool, Segment, list[bytes]] | None:
-        """Read the next file, unless it is gone or unreadable. The caller releases the segment."""
+        """Read the next file, unless it has nothing to send. The caller releases the segment."""
         spool, name = self._files.popleft()
         path = spool.directory / name
         try:
@@ -57,14 +61,25 @@ class Backlog:
         except FileNotFoundError:
             return None
         except OSError as error:
+            # A file of names needs no count: its steps were counted when they were dropped.
+            needs_count = name.endswith(STEPS) and path not in self._unreadable
             self._skip(path, error)
-            return None
+            return (spool, spool.hold(path, deletable=False), [self._count_for(name)]) if needs_count else None
         if abandoned:
             with suppress(OSError):  # the file of another user is at worst sent twice
                 os.utime(path)  # the other processes leave it alone for a while
         return spool, spool.hold(path, deletable=abandoned), content.split(b"\n")[:-1]
 
+    def _count_for(self, name: str) -> bytes:
+        """Stand in for an unreadable file with a count of one dropped step, so that Spex lists it as not checked.
+
+        All clients derive the same run from the name, so Spex counts the file once.
+        """
+        run = int.from_bytes(hashlib.sha256(os.fsencode(name)).digest()[:6], "big")
+        return json.dumps({"namespace": self._namespace, "run": run, "count": 1}).encode()
+
     def _skip(self, path: Path, error: OSError) -> None:
+        reraise_if_from_signal(error)
         if path not in self._unreadable:
             self._unreadable.add(path)
             self._report(SpexError("DIRECTORY", f"the steps in {path} wait until this user can read them: {error}"))

@@ -11,16 +11,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ._clock import loop_clock_is_fake, timestamp, uuid7
-from ._context import sender_of, with_cause
+from ._context import header_text, sender_of, with_cause
 from ._courier import Courier
 from ._encoding import BEGINNING, add_options, to_json
 from ._hosts import runtime
 from ._log import ErrorLog
 from ._queue import Entry, Queue
 from ._scopes import Scopes
+from ._signals import reraise_if_from_signal
 from ._transport import Endpoints
-from ._types import BeginOptions, Id, SpexError, Stats, StepOptions, Verdict
-from ._values import request_id_of
+from ._types import BeginOptions, HeaderValue, Id, SpexError, Stats, StepOptions, Verdict
+from ._values import request_id_of, text_or_empty
 from ._verify import faults_of
 
 if TYPE_CHECKING:
@@ -116,19 +117,27 @@ class Spex:
         __tracebackhide__ = True  # pytest shows the caller instead
         if self._disabled:
             raise AssertionError(f"{DISABLED}: unset it, and run the tests under 'spex dev'")
+        names = [self._scopes.apply(text_or_empty(each)) for each in (id, *more)]
+        if "" in names:
+            raise AssertionError("an id is unusable: give a text or a number")
         courier = self._courier()
         lines = [] if self.flush() else ["steps have not reached Spex: run the tests under 'spex dev'"]
         with courier.queue.lock:
             gave_up = courier.queue.dropped + courier.queue.refused > 0
-        for name in map(self._scopes.apply, (id, *more)):
+        for name in names:
             faults = faults_of(courier.delivery.new_transport(), self._namespace, name, gave_up)
             lines += [f"{name}: {fault}" for fault in faults]
         if lines:
             raise AssertionError("\n".join(lines))
 
-    def baggage(self, id: Id, request_id: Id, incoming: str = "") -> str:
+    def baggage(self, id: Id, request_id: Id, incoming: HeaderValue = "") -> str:
         """Return the `baggage` header for a message that follows from a step, with the rest of an incoming header."""
-        return with_cause(incoming, self._namespace, self._scopes.apply(id), request_id_of(request_id))
+        try:
+            request = request_id_of(request_id)
+        except Exception as error:  # the step has got a fresh id, so this one names no cause
+            reraise_if_from_signal(error)
+            request = ""
+        return with_cause(header_text(incoming), self._namespace, self._scopes.apply(text_or_empty(id)), request)
 
     def scope(self, name: str = "") -> AbstractContextManager[None]:
         """For a test whose ids repeat those of other tests: give the ids of all threads a unique suffix meanwhile.
@@ -206,6 +215,7 @@ class Spex:
             step["sender"] = self._sender
         entry = Entry("", b"", verdict)
         fault = None
+        failure = None
         losses: list[str] = []
         try:
             if id is None:
@@ -217,7 +227,8 @@ class Spex:
                 step["after"] = [BEGINNING]
             entry.line = to_json(step).encode()
         except Exception as error:
-            fault = f"it cannot be encoded: {error!r}"
+            failure = error
+            fault = f"it cannot be encoded: {type(error).__name__}: {text_or_empty(error)}"
         if not self._disabled:
             courier = self._courier()
             if losses:
@@ -225,6 +236,9 @@ class Spex:
             courier.add(entry, fault, step)
         elif verdict:
             verdict.set_result(Verdict("unchecked", DISABLED, state="", revisable=False, unchecked_rules=[]))
+        if failure is not None:
+            # Only now, so that Spex learns of the step. Encoding it again could hang in the value that was too slow.
+            reraise_if_from_signal(failure)
         return str(step["request_id"])
 
     def _count_losses(self, queue: Queue, entry: Entry, losses: list[str]) -> None:

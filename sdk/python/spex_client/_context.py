@@ -4,10 +4,10 @@ import os
 import re
 import socket
 import sys
-from contextlib import suppress
 from typing import Any
 from urllib.parse import quote, unquote
 
+from ._signals import reraise_if_from_signal
 from ._values import text
 
 MAX_CAUSES = 16
@@ -23,8 +23,9 @@ def _pairs(text: str, separator: str) -> list[tuple[str, str]]:
 def sender_of(service: str | None, release: str | None, replica: str | None) -> dict[str, str]:
     """Complete a sender from the variables of OpenTelemetry."""
     attributes = {name: unquote(value) for name, value in _pairs(os.getenv("OTEL_RESOURCE_ATTRIBUTES", ""), ",")}
-    service = service or os.getenv("OTEL_SERVICE_NAME") or attributes.get("service.name", "")
-    release = release or attributes.get("service.version", "")
+    service = _label(service) or os.getenv("OTEL_SERVICE_NAME") or attributes.get("service.name", "")
+    release = _label(release) or attributes.get("service.version", "")
+    replica = _label(replica)
     for name in ("service.instance.id", "k8s.pod.name", "host.name"):
         replica = replica or attributes.get(name)
     if not (service or release or replica):
@@ -34,9 +35,11 @@ def sender_of(service: str | None, release: str | None, replica: str | None) -> 
 
 def _label(value: object) -> str:
     """Return a part of a sender as valid text, since Spex would refuse every step otherwise."""
-    with suppress(Exception):
-        return text(value).encode(errors="replace").decode()
-    return ""
+    try:
+        return text(value or "").encode(errors="replace").decode()
+    except Exception as error:
+        reraise_if_from_signal(error)
+        return ""
 
 
 def this_process() -> str:
@@ -53,15 +56,16 @@ def header_of(headers: object, name: str) -> str:
         if value is None and type(source) is dict:
             value = source.get(name.encode())
     elif isinstance(source, list | tuple):
-        value = [value for key, value in source if _header_text(key).lower() == name]
+        value = [value for key, value in source if header_text(key).lower() == name]
     else:
         raise TypeError("give a mapping, or a list of pairs")
-    return _header_text(value)
+    return header_text(value)
 
 
-def _header_text(value: object) -> str:
+def header_text(value: object) -> str:
+    """Return the value of a header, which may be None, bytes or a list."""
     if isinstance(value, list | tuple):
-        return ",".join(map(_header_text, value))
+        return ",".join(map(header_text, value))
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value).decode(errors="replace")
     return "" if value is None else str(value)
@@ -73,7 +77,8 @@ def active_trace() -> str | None:
     try:
         active = tracing.get_current_span().get_span_context().trace_id if tracing else 0
         return f"{active:032x}" if active else None
-    except Exception:  # the module is half imported, or a test has replaced it
+    except Exception as error:  # the module is half imported, or a test has replaced it
+        reraise_if_from_signal(error)
         return None
 
 
@@ -102,8 +107,9 @@ def causes_of(baggage: str, namespace: str, id: str) -> list[str]:
 
 
 def with_cause(baggage: str, namespace: str, id: str, request: str) -> str:
-    """Return a baggage header in which a request replaces the causes of its instance."""
-    causes = [f"{quote(namespace, safe='')}/{quote(id, safe='')}={quote(request, safe='')}"]
+    """Return a baggage header in which a request replaces the causes of its instance. "" only removes them."""
+    causes = [f"{quote(namespace, safe='')}/{quote(id, safe='')}={quote(request, safe='')}"] if id and request else []
     causes += [f"{of}={other}" for of, other in _causes_in(baggage) if _instance(of) != (namespace, id)]
     others = [member for member in baggage.split(",") if member.partition("=")[0].strip() not in ("", "spex")]
-    return ",".join([*others, "spex=" + quote("&".join(causes[:MAX_CAUSES]), safe="")])
+    own = ["spex=" + quote("&".join(causes[:MAX_CAUSES]), safe="")] if causes else []
+    return ",".join(others + own)

@@ -19,6 +19,7 @@ from ._context import this_process
 from ._hosts import may_start_threads
 from ._missing import name_of, name_of_refused, request_of
 from ._queue import Entry, Queue
+from ._signals import reraise_if_from_signal
 from ._transport import TOO_LARGE, Endpoints, Transport, error_of
 from ._types import SpexError, Verdict
 
@@ -135,9 +136,11 @@ class Delivery:
             self._retrying.clear()
             self._transport.node += 1
         self._transport.deadline = end
-        self._work()
-        self._transport.deadline = math.inf
-        self._transport.close()  # a forked child must not inherit the connection
+        try:
+            self._work()
+        finally:
+            self._transport.deadline = math.inf
+            self._transport.close()  # a forked child must not inherit the connection
         if not self._queue.entries:
             self._queue.seal()
 
@@ -193,6 +196,7 @@ class Delivery:
                 entries = self._queue.due(self._retrying)
             self._round(entries, may_hurry=not self._failures)
         except Exception as error:  # the thread must outlive any response
+            reraise_if_from_signal(error)
             self._halt_if_inherited()
             failures = self._failures + 1
             self._report(_as_spex_error(error))

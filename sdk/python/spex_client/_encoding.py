@@ -6,7 +6,8 @@ from typing import Any
 
 from ._context import MAX_CAUSES, active_trace, causes_of, header_of, trace_of
 from ._fields import DATA, META, fields_of
-from ._values import is_name, request_id_of, text, time_of, utf8, version_of
+from ._signals import reraise_if_from_signal
+from ._values import is_epoch, is_name, request_id_of, text, text_or_empty, time_of, utf8, version_of
 
 # With this cause, Spex holds a step until another replica has sent the beginning.
 BEGINNING = "__initialisation__"
@@ -19,6 +20,7 @@ to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False, allow_na
 def add_options(step: dict[str, Any], options: Mapping[str, Any], namespace: str) -> list[str]:
     """Add the options of a call and the trace to a step. Return a text for each field that was left out."""
     losses: list[str] = []
+    default_time = step.get("event_time")
     trace = active_trace()
     if trace:
         step["trace_id"] = trace
@@ -50,7 +52,12 @@ def add_options(step: dict[str, Any], options: Mapping[str, Any], namespace: str
                 case _:
                     raise TypeError("there is no such option")
         except Exception as error:
-            losses.append(f"the option {name}: {error}")
+            reraise_if_from_signal(error)
+            losses.append(f"the option {name}: {text_or_empty(error)}")
+    if "version" in step and is_epoch(step.get("event_time", "")):
+        losses.append("the option time: Spex takes the beginning of 1970 for no time, so give the time of the step")
+        del step["event_time"]
+        _set_unless_empty(step, "event_time", default_time)
     if "after" in step:
         _fit_causes(step, losses)
     return losses
@@ -84,7 +91,7 @@ def _trace_id_of(value: object) -> str:
 
 
 def _requests_of(value: object) -> list[str]:
-    if isinstance(value, str | bytes) or not isinstance(value, Iterable):
+    if isinstance(value, str | bytes | bytearray | memoryview) or not isinstance(value, Iterable):
         return [request_id_of(value)]
     return [request_id_of(request) for request in value]
 

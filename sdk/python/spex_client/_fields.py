@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
+from ._signals import reraise_if_from_signal
 from ._values import is_name, text, utf8
 
 # This field names the fields that were left out. Spex leaves the rules that read them unchecked.
@@ -33,11 +34,12 @@ def fields_of(values: object, limits: Limits, losses: list[str]) -> dict[str, st
         fits = len(fields) <= limits.fields and len((names + "".join(fields.values())).encode()) <= limits.size
         if fits and names.isprintable() and "" not in fields:
             return fields
-    except Exception:
-        pass  # the slow way finds the field that is to blame
+    except Exception as error:  # the slow way finds the field that is to blame
+        reraise_if_from_signal(error)
     try:
         items = [(name, value) for name, value in mapping.items() if value is not None]
-    except Exception:
+    except Exception as error:
+        reraise_if_from_signal(error)
         losses.append(f"{limits.option}: give a mapping")
         return _marker([ANY_FIELD])
     return _fit(items, limits, losses)
@@ -51,7 +53,8 @@ def _fit(items: list[tuple[object, object]], limits: Limits, losses: list[str]) 
         try:
             name = _name_of(key, limits)
             fields[name] = utf8(text(value)).decode()
-        except Exception:
+        except Exception as error:
+            reraise_if_from_signal(error)
             dropped.append(name)
             losses.append(f"{limits.option} field {name[:60]!r}: give a name of one line, and a value of valid text")
 
@@ -69,8 +72,6 @@ def _fit(items: list[tuple[object, object]], limits: Limits, losses: list[str]) 
 
 
 def _name_of(key: object, limits: Limits) -> str:
-    if isinstance(key, bytes):
-        key = key.decode()
     name = "null" if key is None else text(key)
     if not is_name(name, limits.size):
         raise ValueError("Spex refuses the name")

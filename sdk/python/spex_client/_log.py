@@ -5,6 +5,7 @@ import math
 from collections.abc import Callable
 
 from ._clock import monotonic
+from ._signals import reraise_if_from_signal
 from ._types import SpexError
 
 QUIET_FOR = 60.0
@@ -25,7 +26,8 @@ class ErrorLog:
                 self._on_error(error)
             elif self._is_due(error.reason):
                 _log.warning("spex: %s", error)
-        except Exception:
+        except Exception as failure:
+            reraise_if_from_signal(failure)
             _log.exception("on_error has failed for: %s", error)
 
     def error_for_losses(self, id: object, losses: list[str]) -> SpexError | None:

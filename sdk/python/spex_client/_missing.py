@@ -2,12 +2,12 @@
 
 import json
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Any
 
 from ._clock import timestamp
 from ._encoding import BEGINNING
-from ._values import MAX_ID_BYTES, MAX_NAME_BYTES, is_name, text, time_of
+from ._signals import reraise_if_from_signal
+from ._values import MAX_ID_BYTES, MAX_NAME_BYTES, is_name, text_or_empty, time_of
 
 Name = dict[str, str]
 
@@ -45,15 +45,13 @@ def request_of(lines: Iterable[bytes]) -> bytes:
 
 
 def _usable(value: object, max_bytes: int = MAX_NAME_BYTES) -> str:
-    with suppress(Exception):
-        result = "" if value is None else text(value)
-        if is_name(result, max_bytes):
-            return result
-    return ""
+    result = text_or_empty(value)
+    return result if is_name(result, max_bytes) else ""
 
 
 def _time_of(value: object) -> str:
     try:
         return time_of(value)
-    except Exception:
+    except Exception as error:
+        reraise_if_from_signal(error)
         return timestamp()

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from ._context import sender_of
 from ._encoding import add_options, to_json
 from ._log import ErrorLog
 from ._types import Id, RowOptions
-from ._values import text, utf8
+from ._values import text_or_empty
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -38,10 +37,10 @@ def outbox_row(
         service, release, replica: Who takes the step. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES.
         options: Those of `Spex.step` and `Spex.begin`. By default, the table gives the request id and the time.
     """
-    step: dict[str, Any] = {"id": _text_or_empty(id)}
+    step: dict[str, Any] = {"id": text_or_empty(id)}
     if begins is not None:
-        step.update(spec=_text_or_empty(begins), begins=True)
-    action = _text_or_empty(action)
+        step.update(spec=text_or_empty(begins), begins=True)
+    action = text_or_empty(action)
     if action:
         step["action"] = action
     sender = sender_of(service, release, replica)
@@ -52,9 +51,3 @@ def outbox_row(
     if error:
         _errors.report(error)
     return to_json(step)
-
-
-def _text_or_empty(value: object) -> str:
-    with suppress(Exception):
-        return "" if value is None else utf8(text(value)).decode()
-    return ""

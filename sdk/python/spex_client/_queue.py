@@ -12,7 +12,8 @@ from pathlib import Path
 from ._backlog import Backlog
 from ._encoding import BEGINNING, MAX_STEP_BYTES
 from ._missing import Name
-from ._spool import Segment, Spool
+from ._signals import reraise_if_from_signal
+from ._spool import STEPS, Segment, Spool
 from ._types import SpexError, Verdict
 
 MAX_EXACT_NAMES = 10_000
@@ -39,7 +40,7 @@ class Entry:
 
 
 class Queue:
-    """Callers hold `lock`, which guards all fields. No method raises."""
+    """Callers hold `lock`, which guards all fields. No method raises, unless a signal handler does."""
 
     def __init__(self, namespace: str, directory: Path | None, max_bytes: int) -> None:
         self.lock = threading.RLock()  # reentrant, since a signal handler may report a step
@@ -53,7 +54,7 @@ class Queue:
         self._max_bytes = max_bytes
         self._bytes = 0
         self._recovered_bytes = 0
-        self._spool = Spool(directory, ".steps", 2 * max_bytes) if directory else None
+        self._spool = Spool(directory, STEPS, 2 * max_bytes) if directory else None
         self._name_spool = Spool(directory, ".missing", NAME_FILE_BYTES) if directory else None
         self._names = 0
         # Each of these names also stands for the drops that follow it, until a step of its instance is queued.
@@ -62,7 +63,8 @@ class Queue:
         self._run = secrets.randbits(47)
         self._noted_count = 0
         self._note: Entry | None = None
-        self.backlog = Backlog([spool for spool in (self._spool, self._name_spool) if spool], self.errors.append)
+        spools = [spool for spool in (self._spool, self._name_spool) if spool]
+        self.backlog = Backlog(spools, namespace, self.errors.append)
         self.backlog.scan(also_young=True)
 
     def add(self, entry: Entry) -> str | None:
@@ -211,4 +213,5 @@ class Queue:
         return self._name_spool if entry.is_name else self._spool
 
     def _disk_failed(self, error: OSError) -> None:
+        reraise_if_from_signal(error)  # a TimeoutError is an OSError
         self.errors.append(SpexError("DIRECTORY", f"the directory fails, so a kill may lose steps: {error}"))

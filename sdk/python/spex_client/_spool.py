@@ -9,6 +9,7 @@ from pathlib import Path
 from ._clock import now, timestamp, uuid7
 from ._context import this_process
 
+STEPS = ".steps"
 WRITTEN_FOR = 1.0
 MAX_LINES = 500
 

@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from ._clock import monotonic, timestamp
+from ._signals import reraise_if_from_signal
 from ._types import SpexError
 
 TIMEOUT = 5
@@ -105,6 +106,7 @@ class Transport:
                 return document
             error = _error_in(document, f"status {response.status} from {url.geturl()}")
         except (OSError, HTTPException, ValueError) as cause:
+            reraise_if_from_signal(cause)
             error = SpexError("UNAVAILABLE", f"no answer from {url.geturl()}: {cause}")
         self.close()
         self.node = node + 1

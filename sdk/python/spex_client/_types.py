@@ -7,6 +7,7 @@ from typing import Literal, Protocol, TypedDict
 from uuid import UUID
 
 Id = str | int | UUID
+HeaderValue = str | bytes | Sequence[str | bytes] | None
 
 
 class Headers(Protocol):

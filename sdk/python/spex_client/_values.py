@@ -5,14 +5,19 @@ import re
 from datetime import datetime, timezone
 from decimal import Decimal
 from enum import Enum
+from types import CoroutineType, FunctionType, GeneratorType, MethodType
+
+from ._signals import reraise_if_from_signal
 
 MAX_ID_BYTES = 512
 MAX_NAME_BYTES = 256
 MAX_REQUEST_ID_BYTES = 128
+MAX_DECIMAL_EXPONENT = 64 << 10  # no step has room for more digits
 MAX_UNIX_SECONDS = (1 << 63) / 1e9
 
+_REPRS_WITH_ADDRESS = [kind.__repr__ for kind in (object, CoroutineType, FunctionType, GeneratorType, MethodType)]
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
-_TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:(\.\d{1,9})\d*)?(Z|[+-]\d\d:\d\d)?", re.ASCII)
+_TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:(\.\d{1,9})\d*)?(Z|[+-]\d\d:[0-5]\d)?", re.ASCII)
 
 
 def text(value: object) -> str:
@@ -29,8 +34,19 @@ def text(value: object) -> str:
         case datetime():
             return value.astimezone().isoformat()
         case Decimal():
+            if abs(value.adjusted()) > MAX_DECIMAL_EXPONENT:
+                raise ValueError("the number has too many digits")
             return f"{value:f}"
+        case bytes() | bytearray() | memoryview():
+            return bytes(value).decode()
+    if _lacks_text(type(value)):
+        raise TypeError(f"a value of the type {type(value).__name__} has no text")
     return str(value)
+
+
+def _lacks_text(kind: type[object]) -> bool:
+    """Say whether `str` would give an address in memory, which differs for equal values and repeats for others."""
+    return kind.__str__ is object.__str__ and kind.__repr__ in _REPRS_WITH_ADDRESS
 
 
 def utf8(value: str) -> bytes:
@@ -51,14 +67,23 @@ def is_name(value: str, max_bytes: int = MAX_NAME_BYTES) -> bool:
 
 def request_id_of(value: object) -> str:
     """Return a request id, or its hash if Spex would refuse it, so that a repeated step still counts once."""
-    request = text(value)
+    try:
+        request = text(value)
+    except UnicodeDecodeError:
+        if not isinstance(value, bytes | bytearray | memoryview):
+            raise
+        return _digest_of(bytes(value))
     if not request or is_name(request, MAX_REQUEST_ID_BYTES):
         return request
     return hash_of(request)
 
 
 def hash_of(value: str) -> str:
-    return "sha256:" + hashlib.sha256(value.encode(errors="surrogatepass")).hexdigest()
+    return _digest_of(value.encode(errors="surrogatepass"))
+
+
+def _digest_of(value: bytes) -> str:
+    return "sha256:" + hashlib.sha256(value).hexdigest()
 
 
 def version_of(value: object) -> str:
@@ -85,3 +110,22 @@ def time_of(value: object) -> str:
     if not zone:
         return f"{second.astimezone(timezone.utc):%Y-%m-%dT%H:%M:%S}{fraction}Z"
     return f"{day}T{clock}{fraction}{zone}"
+
+
+def is_epoch(time: str) -> bool:
+    """Say whether a result of `time_of` is the first instant of 1970."""
+    match = _TIME.fullmatch(time) if time.startswith(("1969", "1970")) else None
+    if not match:
+        return False
+    day, clock, fraction, zone = match.groups("")
+    second = datetime.fromisoformat(f"{day}T{clock}{zone.replace('Z', '+00:00')}")
+    return second.timestamp() == 0 and float(fraction or 0) == 0
+
+
+def text_or_empty(value: object) -> str:
+    """Return the text of a value, or "" for None and for a value without valid text."""
+    try:
+        return "" if value is None else utf8(text(value)).decode()
+    except Exception as error:
+        reraise_if_from_signal(error)
+        return ""

@@ -32,6 +32,7 @@ class Gateway(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.steps: list[dict[str, Any]] = []
         self.names: list[dict[str, Any]] = []
+        self.counts: list[dict[str, Any]] = []
         self.max_bytes = 1 << 30
         self.down = False
         self.refusals = 0
@@ -68,6 +69,8 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.steps.extend(batch.get("transitions", []))
         for dropped in batch.get("dropped", []):
             self.server.names.extend(dropped.get("steps", []))
+            if "run" in dropped:
+                self.server.counts.append(dropped)
         self.answer(200, content)
 
     def answer(self, status: int, content: bytes) -> None:

@@ -65,6 +65,18 @@ class BacklogTest(GatewayTest):
         self.assertEqual([error.reason for error in self.errors], ["DIRECTORY"])
         self.assertEqual(list(self.queue.iterdir()), [unreadable])
 
+    def test_spex_gets_a_count_for_an_unreadable_file_with_the_same_run_as_from_typescript(self) -> None:
+        unreadable = self.queue / "0.steps"
+        unreadable.mkdir(parents=True)
+        self.gateway.down = True
+        spex = self.client(self.queue)
+        self.until(lambda: self.gateway.refusals)
+        self.assertEqual(list(self.queue.iterdir()), [unreadable])
+        self.gateway.down = False
+        self.assertTrue(spex.flush(PATIENCE))
+        self.assertEqual(self.gateway.counts, [{"namespace": "default", "run": 74217056947196, "count": 1}])
+        self.assertEqual(spex.stats.dropped, 0)
+
     def test_a_queue_that_is_half_full_does_not_wait_for_the_whole_backlog(self) -> None:
         first, second, own = (str(uuid4()) for _ in range(3))
         self.leave([first], spec="order", begins=True)

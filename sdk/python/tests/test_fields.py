@@ -3,7 +3,10 @@
 import hashlib
 import json
 import os
+import signal
 from datetime import datetime
+from decimal import Decimal
+from functools import partial
 from typing import Any
 from unittest.mock import patch
 from uuid import uuid4
@@ -16,13 +19,30 @@ from spex_client._log import ErrorLog
 
 class Unprintable:
     def __str__(self) -> str:
-        raise RuntimeError("no text")
+        raise RuntimeError(self)  # not even the error has a text
+
+    def __bool__(self) -> bool:
+        raise TimeoutError("no truth")
+
+
+class Slow:
+    """A value in which the time of a job runs out."""
+
+    def __str__(self) -> str:
+        signal.raise_signal(signal.SIGALRM)
+        return "late"
+
+
+class Penalty:
+    def __call__(self, *_: object) -> None:
+        raise TimeoutError("the job took too long")
 
 
 TRACE = "5e" * 16
 PARENT = f"00-{TRACE}-{'1' * 16}-01"
 LONG_ID = "r" * 129
 HASHED_ID = "sha256:" + hashlib.sha256(LONG_ID.encode()).hexdigest()
+HASHED_BYTES = "sha256:" + hashlib.sha256(b"\xff\x01").hexdigest()
 FIFTEEN = {f"f{n}": "1" for n in range(15)}
 
 # The options, the fields that they give in JSON, and the number of losses.
@@ -56,6 +76,14 @@ CASES: list[tuple[dict[str, Any], dict[str, Any], int]] = [
     ({"request_id": LONG_ID}, {"request_id": HASHED_ID}, 0),
     ({"after": ["", "r"], "request_id": "r"}, {"request_id": "r"}, 0),
     ({"request_id": Unprintable(), "trace_id": "\ud800", "after": [Unprintable()]}, {}, 3),
+    ({"data": {"a": object(), "b": uuid4, "c": [1]}}, {"data": {"c": "[1]", "__dropped__": "a,b"}}, 2),
+    ({"request_id": object()}, {}, 1),
+    ({"data": {b"a": "ä".encode(), "b": b"\xff"}}, {"data": {"a": "ä", "__dropped__": "b"}}, 1),
+    ({"request_id": b"r", "after": bytearray(b"r")}, {"request_id": "r"}, 0),
+    ({"request_id": b"\xff\x01", "after": [b"\xff\x01"]}, {"request_id": HASHED_BYTES}, 0),
+    ({"time": "1970-01-01T01:00:00+01:00", "version": 1}, {"version": "1"}, 1),
+    ({"time": "2024-05-06T07:08:09+10:75"}, {}, 1),
+    ({"data": {"a": Decimal("1e3")}, "request_id": Decimal("1e100000")}, {"data": {"a": "1000"}}, 1),
     ({"state": "__internal__", "version": -1, "adopt": True, "dta": {}}, {}, 4),
 ]
 
@@ -83,6 +111,47 @@ class FieldsTest(GatewayTest):
         self.assertEqual(spex.step(id, "checkout", request_id=LONG_ID), HASHED_ID)
         self.assertEqual(spex.check(id, "pay", after=[LONG_ID], timeout=PATIENCE).conformance, "ok")
         self.assertEqual(spex.baggage(id, LONG_ID), spex.baggage(id, HASHED_ID))
+
+    def test_an_id_may_be_bytes(self) -> None:
+        spex: Any = self.client()
+        id = str(uuid4())
+        spex.begin("order", id.encode())
+        self.assertEqual(spex.check(id, "checkout", timeout=PATIENCE).conformance, "ok")
+        self.assertEqual(spex.baggage(id.encode(), b"r"), spex.baggage(id, "r"))
+        self.assertRaisesRegex(AssertionError, "an id is unusable", spex.verify, object())
+
+    def test_baggage_takes_any_value_of_a_header_and_names_no_cause_for_an_unusable_id(self) -> None:
+        spex = self.client()
+        odd: Any = object()
+        own = spex.baggage(1, "r")
+        self.assertEqual(spex.baggage(1, "r", None), own)
+        self.assertEqual(spex.baggage(1, "r", b"a=1"), f"a=1,{own}")
+        self.assertEqual(spex.baggage(1, "r", ["a=1", b"b=2"]), f"a=1,b=2,{own}")
+        self.assertEqual(spex.baggage(1, odd, f"a=1,{own}"), "a=1")
+        self.assertEqual(spex.baggage(odd, "r", own), own)
+
+    def test_the_timeout_of_a_job_reaches_the_caller_and_spex_learns_of_the_step(self) -> None:
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.getsignal(signal.SIGALRM))
+        spex = self.client()
+        slow: Any = Slow()
+        for handler in (Penalty(), Penalty().__call__, partial(Penalty())):
+            signal.signal(signal.SIGALRM, handler)
+            id = uuid4()
+            spex.begin("order", id)
+            self.assertRaises(TimeoutError, spex.step, id, "checkout", data={"a": slow})
+            self.assertRaises(TimeoutError, outbox_row, id, "pay", data={"a": object(), "b": slow})
+            self.assertRaises(TimeoutError, outbox_row, id, "pay", service=slow)
+            self.assertRaises(TimeoutError, outbox_row, slow, "pay")
+        self.assertTrue(spex.flush(PATIENCE))
+        self.assertEqual([name["action"] for name in self.gateway.names], ["checkout"] * 3)
+
+    def test_the_timeout_of_a_job_is_no_failure_of_the_disk(self) -> None:
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, Penalty()))
+        spex = self.client(self.queue)
+        with patch("spex_client._spool.Spool.append", lambda *_: str(Slow())):
+            self.assertRaises(TimeoutError, spex.begin, "order", uuid4())
+        self.assertTrue(spex.flush(PATIENCE))
+        self.assertEqual((self.gateway.count(), self.errors), (1, []))
 
     def test_a_row_has_only_what_the_caller_gave(self) -> None:
         for number, (options, fields, _) in enumerate(CASES):
