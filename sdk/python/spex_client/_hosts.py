@@ -37,7 +37,7 @@ def warning_for_host(has_directory: bool) -> str | None:
         return "uWSGI runs no threads, so each step waits for Spex: start uWSGI with --enable-threads"
     if multiprocessing.current_process().daemon and not has_directory:
         return (
-            "this worker of multiprocessing loses its unsent steps if it is terminated, as by 'with Pool()': "
+            "this worker loses its unsent steps if its pool terminates it, as Celery and 'with Pool()' can: "
             "set SPEX_QUEUE_DIR, or call flush at the end of each task"
         )
     return None

@@ -146,6 +146,7 @@ class JobTest(GatewayTest):
     def test_a_pool_without_a_directory_warns(self) -> None:
         self.work_with_pool()
         self.assertIn("set SPEX_QUEUE_DIR, or call flush", self.log.read_text())
+        self.assertIn("Celery", self.log.read_text())
 
     def test_gevent_patches_a_process_whose_client_runs(self) -> None:
         self.run_python("""
