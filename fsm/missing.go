@@ -282,6 +282,10 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 	in := rec.live
 	like := newMissingStep(c, "", req.arrived)
 	i := in.missing.Find(like)
+	if i < 0 && in.missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
+		like = &statev1.MissingStep{Request: requests.HashOf(requests.Step, "", c.GetRequestId())}
+		i = in.missing.Find(like)
+	}
 	if i < 0 {
 		return res, false
 	}

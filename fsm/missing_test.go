@@ -60,6 +60,8 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"the next step has the same time", "rental", "begin; charge id=1 t=9s missing=refused; charge id=2 n=1 t=9s; credit n=2 t=20s", marked, "covered"},
 		{"and the same request id", "rental", "begin; charge id=1 t=9s missing=refused; charge id=1 n=1 t=9s; credit n=2 t=20s", "covered", ""},
 		{"one of two comes", "rental", "begin; charge id=1 t=9s missing=dropped; charge id=2 t=9s missing=dropped; charge id=1 t=9s", marked, ""},
+		{"one without an action comes", "rental", "begin; - id=1 t=5s missing=dropped; charge n=1 id=1 t=5s; close t=20s", "close", ""},
+		{"and another one comes", "rental", "begin; - id=1 t=5s missing=dropped; charge n=1 id=2 t=5s; close t=20s", excused, "close"},
 		{"it comes twice", "rental", "begin; pay missing=refused; close; pay; pay", "pay " + excused, ""},
 		{"it overtakes the news", "rental", "begin; pay id=1 t=10s; pay id=1 t=10s missing=dropped", "", ""},
 

@@ -80,6 +80,11 @@ func (s *outboxScene) refusedSteps() {
 	}
 	s.wantShipped(ids...)
 	s.wantKept()
+	for _, id := range ids {
+		if marks := s.instance(id).GetMissingSteps(); len(marks) > 0 {
+			s.Errorf("%s still lacks %v, which would excuse a deviation", id, marks)
+		}
+	}
 }
 
 // unknownSpecification: a service is deployed before its specification.
