@@ -48,6 +48,8 @@ func TestDevChecksACommand(t *testing.T) {
 		{"a refused step", "--fail-on-unchecked", paid + "step b pay", 1, "refused 1 step"},
 		{"a namespace without the specification", "--fail-on-unchecked", paid + `export SPEX_NAMESPACE=typo; step a ship; "$0" namespaces`, 1, "namespace typo\n"},
 		{"a step in the queue", "--tls", paid + `leave '{"id":"a","action":"pay"}'`, 1, `Action "pay"`},
+		{"a step in a client's own directory", "", paid + `mkdir own; echo "$PWD/own" >>"$SPEX_QUEUE_DIR/directories";
+			SPEX_QUEUE_DIR=own; leave '{"id":"a","action":"pay"}'`, 1, `Action "pay"`},
 		{"a held step", "", paid + `leave '{"id":"b","action":"pay","after":["x"]}'`, 1, "held"},
 		{"the name of a dropped step", "", paid + `leave '{"id":"a","action":"refund"}' 1.missing;
 			leave '{"id":"a","action":"pay"}' 2.steps`, 0, "with a missing step"},
@@ -79,6 +81,9 @@ func TestDevChecksACommand(t *testing.T) {
 			}
 			if err != nil || (len(report.Failures) == 0) != (c.status == 0) {
 				t.Errorf("%v: %s", err, text)
+			}
+			if left, _ := filepath.Glob(filepath.Join(dir, "own", "*")); len(left) > 0 {
+				t.Errorf("the next run would send %v", left)
 			}
 		})
 	}

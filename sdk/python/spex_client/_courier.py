@@ -3,6 +3,7 @@
 import atexit
 import os
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from multiprocessing import util as process_hooks
 from pathlib import Path
 from typing import Any
@@ -34,15 +35,15 @@ class Courier:
         self.delivery = Delivery(queue, endpoints, report)
         self.pid = os.getpid()
         self._report = report
-        # spex dev sends only what is left in the directory that it names in this variable.
-        named = os.getenv("SPEX_QUEUE_DIR", "")
-        self._is_collected = not os.path.isabs(named) or Path(named) == queue.directory
+        self._endpoints = endpoints
         self._has_steps = False
         self._waits_from = 0.0
 
     def start(self) -> None:
         """Begin to send, at first what earlier processes have left."""
         _open.add(self)
+        if self.queue.directory and self._endpoints.urls[0].geturl() == os.getenv("SPEX_URL"):
+            _name_directory(self.queue.directory)
         _hosts.before_work_horse_ends(lambda: self.finish(patient=False))
         with self.queue.lock:
             self.delivery.wake()
@@ -93,7 +94,7 @@ class Courier:
                 self.queue.backlog.scan(also_young=True)
         if not on_disk:
             self.close(EXIT_WAIT, patient)
-        elif not self.close(EXIT_WAIT_ON_DISK if self._is_collected else EXIT_WAIT, patient=False):
+        elif not self.close(EXIT_WAIT_ON_DISK, patient=False):
             self._report(SpexError("TIMEOUT", "unsent steps stay in the directory until another client sends them"))
 
     def _send_now(self) -> None:
@@ -106,6 +107,17 @@ class Courier:
             self.delivery.flush(STEP_WAIT, patient=False)
         if self.queue.entries:
             self._waits_from = monotonic() + STEP_WAIT_PAUSE
+
+
+def _name_directory(directory: Path) -> None:
+    """Have spex dev send what a killed worker leaves in a directory of the program's own choice."""
+    usual = os.getenv("SPEX_QUEUE_DIR")
+    if not usual or Path(usual).absolute() == directory:
+        return
+    with suppress(OSError):  # only spex dev creates the file
+        descriptor = os.open(Path(usual, "directories"), os.O_WRONLY | os.O_APPEND)
+        with open(descriptor, "wb") as file:
+            file.write(os.fsencode(directory) + b"\n")
 
 
 @atexit.register

@@ -179,12 +179,3 @@ class JobTest(GatewayTest):
                 _transport.TIMEOUT = 600
                 service.sell()""")
         self.assertIn("stay in the directory", self.log.read_text())
-
-    def test_an_exit_waits_for_a_directory_that_spex_dev_does_not_see(self) -> None:
-        self.use_directory()
-        self.run_python("""
-            import service
-            service._courier.EXIT_WAIT_ON_DISK = 0
-            service.spex = service.Spex(directory="other")
-            service.sell()""")
-        self.assert_paid(1)

@@ -30,6 +30,19 @@ class SuiteTest(GatewayTest):
             with self.assertRaisesRegex(AssertionError, f"^{id}: "):
                 spex.verify(id)
 
+    def test_spex_dev_learns_of_a_directory_only_from_its_own_clients(self) -> None:
+        usual, own = self.queue / "usual", self.queue / "own"
+        listed = usual / "directories"
+        with patch.dict(os.environ, SPEX_QUEUE_DIR=str(usual)):
+            Spex().close()
+            Spex(directory=own).close()
+            self.assertFalse(listed.exists())
+            listed.touch()
+            Spex().close()
+            Spex(directory=own).close()
+            Spex(os.environ["SPEX_URL"] + "/other", directory=self.queue / "foreign").close()
+        self.assertEqual(listed.read_text(), f"{own}\n")
+
     def assert_real_clock(self, prelude: str) -> None:
         self.use_directory()
         before = int(time.time())

@@ -1,4 +1,5 @@
-import { resolve } from "node:path";
+import { appendFileSync, existsSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { now } from "./clock.js";
 import { Delivery } from "./delivery.js";
 import { type Entry, isStep, Queue } from "./queue.js";
@@ -13,7 +14,6 @@ const ON_DISK_WAIT_MS = 1000;
 export class Courier {
   readonly transport: Transport;
   readonly queue: Queue;
-  readonly #onDiskWaitMs: number;
   /** Is unset while the client is closed. */
   #delivery?: Delivery;
   #exitHasFailed = false;
@@ -23,13 +23,11 @@ export class Courier {
     options: Options,
     private readonly report: (error: SpexError) => void,
   ) {
-    const usual = process.env.SPEX_QUEUE_DIR;
-    const directory = options.directory ?? usual;
-    // spex dev sends what its command leaves in SPEX_QUEUE_DIR, but knows of no other directory.
-    const isElsewhere = usual && directory && resolve(usual) !== resolve(directory);
-    this.#onDiskWaitMs = isElsewhere ? WAIT_MS : ON_DISK_WAIT_MS;
+    const directory = options.directory ?? process.env.SPEX_QUEUE_DIR;
     this.transport = new Transport(options, Boolean(directory));
     this.queue = new Queue(namespace, directory, options.maxBytes ?? 32 << 20, report);
+    const usesUsualSpex = !options.url || options.url === process.env.SPEX_URL;
+    if (directory && usesUsualSpex) nameDirectory(resolve(directory));
     this.wake();
   }
 
@@ -89,7 +87,7 @@ export class Courier {
     const isIdle = this.queue.entries.size === 0 && !this.queue.isRecovering;
     if (isIdle || this.#exitHasFailed) return;
     const onDisk = this.queue.isOnDisk;
-    const waitMs = onDisk ? this.#onDiskWaitMs : WAIT_MS;
+    const waitMs = onDisk ? ON_DISK_WAIT_MS : WAIT_MS;
     const flushed = await this.flush(waitMs, () => onDisk && this.transport.isUnreachable);
     if (flushed) return;
     this.#exitHasFailed = true; // a handler that reports a further step must not hold up the exit for ever
@@ -102,4 +100,16 @@ export class Courier {
     const lost = [...this.queue.entries].filter((entry) => !entry.segment && !entry.isName).length;
     if (lost > 0) this.report(new SpexError("TIMEOUT", `${lost} unsent steps are lost: give the client a directory`));
   };
+}
+
+/** Has spex dev send what a killed worker leaves in a directory of the program's own choice. */
+function nameDirectory(directory: string): void {
+  const usual = process.env.SPEX_QUEUE_DIR;
+  if (!usual || resolve(usual) === directory) return;
+  const list = join(usual, "directories");
+  try {
+    if (existsSync(list)) appendFileSync(list, `${directory}\n`); // only spex dev creates the file
+  } catch {
+    // The file belongs to another user.
+  }
 }

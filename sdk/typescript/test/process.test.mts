@@ -1,6 +1,6 @@
 // The client in processes of its own: bundles, exits, fake timers and the off switch.
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { build } from "esbuild";
@@ -39,7 +39,7 @@ test("an exit does not retry steps that are on disk", async (t) => {
   assert.equal(readdirSync(directory).length, 1);
 });
 
-test("an exit gives a silent server a second, unless spex dev would not find the steps", async (t) => {
+test("an exit gives a silent server a second", async (t) => {
   const { url } = await record(() => 0);
   const directory = temporary(t);
   // Timers fire in their order, however slow the machine is. A client that has given up has no listener.
@@ -48,8 +48,19 @@ test("an exit gives a silent server a second, unless spex dev would not find the
       console.log(process.listenerCount("beforeExit") > 0 ? "waits" : "has given up");
       process.exit();
     }, 1001));`;
-  const [same, other] = await Promise.all([directory, temporary(t)].map((path) => run(code, { SPEX_QUEUE_DIR: path })));
-  assert.deepEqual([same?.stdout, other?.stdout], ["has given up\n", "waits\n"]);
+  assert.equal((await run(code, {})).stdout, "has given up\n");
+});
+
+test("spex dev learns of a directory only from its own clients", async (t) => {
+  const { url } = await record();
+  const [usual, own, foreign] = [temporary(t), temporary(t), temporary(t)];
+  const clients = [{}, { directory: own }, { directory: foreign, url: (await record()).url }];
+  const code = `for (const options of ${JSON.stringify(clients)}) new (await import("@spexio/client")).Spex(options);`;
+  await run(code, { SPEX_URL: url, SPEX_QUEUE_DIR: usual });
+  assert.deepEqual(readdirSync(usual), []);
+  writeFileSync(join(usual, "directories"), "");
+  await run(code, { SPEX_URL: url, SPEX_QUEUE_DIR: usual });
+  assert.equal(readFileSync(join(usual, "directories"), "utf8"), `${own}\n`);
 });
 
 test("an exit retries a step that is only in memory, also after close", async () => {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -20,10 +21,42 @@ import (
 	"github.com/spexio/spex/internal/wire/protocol"
 )
 
-// sendQueued sends the files that clients have left in QueueDir. Many test runners end their workers without the handlers for exit,
-// and the last steps would be missing without a trace. sdk/README.md describes the files.
+// othersFile lies in QueueDir. A client with a directory of its own appends a line with the path.
+const othersFile = "directories"
+
+// prepareQueue invites the clients to name their directories.
+func (n Node) prepareQueue() error {
+	if err := os.MkdirAll(n.QueueDir, 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(n.QueueDir, othersFile), nil, 0o600)
+}
+
+// queuedFiles returns the paths of the files in all directories of the clients, the oldest first.
+func (n Node) queuedFiles() (files []string, err error) {
+	others, err := os.ReadFile(filepath.Join(n.QueueDir, othersFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	dirs := append(strings.FieldsFunc(string(others), func(c rune) bool { return c == '\n' }), n.QueueDir)
+	slices.Sort(dirs)
+	for _, dir := range slices.Compact(dirs) {
+		names, err := fs.Glob(os.DirFS(dir), "*")
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			files = append(files, filepath.Join(dir, name))
+		}
+	}
+	slices.SortStableFunc(files, func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
+	return files, nil
+}
+
+// sendQueued sends the files that clients have left. Many test runners end their workers without the handlers for exit, and the last
+// steps would be missing without a trace. It deletes the files, which would otherwise count in the next run. sdk/README.md describes them.
 func (n Node) sendQueued(ctx context.Context) error {
-	files, err := fs.Glob(os.DirFS(n.QueueDir), "*")
+	files, err := n.queuedFiles()
 	if err != nil {
 		return err
 	}
@@ -43,14 +76,17 @@ func (n Node) sendQueued(ctx context.Context) error {
 		if requestOf == nil {
 			continue
 		}
-		lines, err := os.ReadFile(filepath.Join(n.QueueDir, file))
+		lines, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) { // a client that still runs has sent it
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if err := n.post(ctx, web, processOf(file), requestOf(lines)); err != nil {
+		if err := n.post(ctx, web, processOf(filepath.Base(file)), requestOf(lines)); err != nil {
+			return err
+		}
+		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

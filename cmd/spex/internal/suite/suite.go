@@ -55,6 +55,9 @@ func (o *Options) CheckUnused() error {
 
 // Run runs the command, and prints the result. A failure of the command comes before any other error.
 func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
+	if err := node.prepareQueue(); err != nil {
+		return err
+	}
 	awaitRelay := func(context.Context) error { return nil }
 	if o.outbox.Table != "" {
 		r, err := o.startRelay(ctx, a, node)
