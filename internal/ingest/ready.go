@@ -30,6 +30,7 @@ const (
 const (
 	noteDroppedFields = "steps are sent without their unusable fields, and rules that read these fields are unchecked"
 	noteEmptied       = "gap: the outbox was emptied or replaced, so rows that waited in it are lost. If two outboxes have this name, give one an --outbox-name"
+	noteUndone        = "gap: the database was restored, and has undone steps that Spex has. Their instances can seem to deviate when the steps are taken again"
 	noteNotHere       = "gap: Spex may lack rows that have left the outbox, since Spex was restored, or they went to another cluster or namespace"
 )
 
@@ -218,5 +219,11 @@ func (p receiver) Resume(ctx context.Context, earlier string, ranBefore bool) er
 	case earlier != "" && (ranBefore || wentBack):
 		p.noteGap(noteNotHere)
 	}
+	return p.mark.tellGaps(ctx)
+}
+
+// WentBack implements source.Receiver.
+func (p receiver) WentBack(ctx context.Context) error {
+	p.noteGap(noteUndone)
 	return p.mark.tellGaps(ctx)
 }

@@ -75,6 +75,34 @@ func (s *outboxScene) databaseRestore() {
 	s.await("the 4 restored rows to be read beside the 12 others", func() bool { return relay.metric("records_total") >= 16 })
 }
 
+// restoreUndoesSteps: a restore is a gap if Spex has steps that the backup lacks, whether the relay runs meanwhile or not.
+func (s *outboxScene) restoreUndoesSteps() {
+	relay := s.startRelay()
+	s.deliver(beginRow("order", "a"))
+	stopWell(s.T, relay.Process, syscall.SIGTERM)
+	dump, err := s.dump(s.name)
+	s.must(err)
+	s.must(s.script(s.name, dump))
+	relay = s.startRelay()
+	s.deliver(payRow("a"), shipRow("a"))
+	s.awaitAllChecked()
+	s.awaitMetric(relay, "gaps_total", 0)
+
+	stopWell(s.T, relay.Process, syscall.SIGTERM)
+	s.must(s.script(s.name, dump))
+	relay = s.startRelay()
+	s.awaitUnchecked("source_lost .*database was restored")
+	s.awaitMetric(relay, "gaps_total", 1)
+
+	// A failover to a replica that lags leaves the table in place, with an earlier own row.
+	own := s.column("select step from spex_outbox where n = -1")[0]
+	s.deliver(orderRows("b")...)
+	s.await("the next round", func() bool { return s.column("select step from spex_outbox where n = -1")[0] != own })
+	s.deliver(orderRows("c")...)
+	s.exec("update spex_outbox set step = "+s.pick("$1", "?")+" where n = -1", own)
+	s.awaitMetric(relay, "gaps_total", 2)
+}
+
 // spexRestore: the rows since the backup are deleted, so nobody can deliver them again.
 func (s *outboxScene) spexRestore() {
 	backups := filepath.Join(s.TempDir(), "backups")

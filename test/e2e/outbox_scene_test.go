@@ -51,6 +51,8 @@ func TestOutbox(t *testing.T) {
 		{"truncation", (*outboxScene).truncation, "postgres mariadb"},
 		{"truncation-of-waiting-rows", (*outboxScene).truncationOfWaitingRows, ""},
 		{"database-restore", (*outboxScene).databaseRestore, "postgres mariadb"},
+		{"restore-undoes-steps", (*outboxScene).restoreUndoesSteps, "pgbouncer"},
+		{"other-namespace", (*outboxScene).otherNamespace, "mariadb"},
 		{"malformed-rows", (*outboxScene).malformedRows, "pgbouncer mariadb"},
 		{"refused-steps", (*outboxScene).refusedSteps, "postgres"},
 		{"unknown-specification", (*outboxScene).unknownSpecification, "mariadb"},
@@ -131,10 +133,11 @@ type outboxRelay struct {
 
 func (s *outboxScene) startRelay() outboxRelay { return s.startRelayOf("spex_outbox") }
 
-func (s *outboxScene) startRelayOf(table string) outboxRelay {
+func (s *outboxScene) startRelayOf(table string, flags ...string) outboxRelay {
 	s.relays++
 	listen := freePorts(s.T, 1)[0]
-	process := &node{name: fmt.Sprint("relay-", s.relays), env: s.spex.env, args: []string{"ingest", "--outbox", table, "--metrics-listen", listen}}
+	args := append([]string{"ingest", "--outbox", table, "--metrics-listen", listen}, flags...)
+	process := &node{name: fmt.Sprint("relay-", s.relays), env: s.spex.env, args: args}
 	s.spex.start(process)
 	s.Cleanup(process.Kill)
 	return outboxRelay{process, "http://" + listen}

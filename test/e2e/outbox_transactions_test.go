@@ -122,7 +122,7 @@ func (s *outboxScene) ownNames() {
 	s.createOutbox("steps")
 	s.spex.env = append(s.spex.env, "SPEX_NAMESPACE=billing")
 	s.spex.spex("spec", "apply", s.specFile())
-	s.startRelayOf("steps")
+	s.startRelayOf("steps", "--outbox-specs", "order")
 	pay := rowWith(payRow(id), `"request_id":"payment-1","sender":{"service":"till"}`)
 	for _, row := range []string{beginRow("order", id), pay, pay, shipRow(id)} {
 		s.exec("insert into steps (step) values ('" + row + "')")
@@ -136,6 +136,28 @@ func (s *outboxScene) ownNames() {
 	if sender := s.steps(id)[0].GetSender(); sender.GetService() != "till" {
 		s.Errorf("the sender is %v", sender)
 	}
+}
+
+// otherNamespace: a relay with a wrong namespace takes no row, until a person moves the outbox.
+func (s *outboxScene) otherNamespace() {
+	relay := s.startRelay()
+	s.deliver(beginRow("order", "a"))
+	stopWell(s.T, relay.Process, syscall.SIGTERM)
+	s.insert(payRow("a"), shipRow("a"))
+	s.spex.spex("spec", "apply", s.specFile(), "--namespace", "staging")
+	const move = "DELETE FROM spex_outbox WHERE n = -1"
+	s.wantResult(s.spex.startSpex("ingest", "--outbox", "spex_outbox", "--namespace", "staging").wait(), 3, move)
+
+	relay = s.startRelay()
+	s.deliver()
+	s.wantShipped("a")
+	s.awaitAllChecked()
+	stopWell(s.T, relay.Process, syscall.SIGTERM)
+
+	s.exec(move)
+	s.startRelayOf("spex_outbox", "--namespace", "staging")
+	s.deliver(orderRows("b")...)
+	s.spex.spex("instance", "get", "b", "--namespace", "staging")
 }
 
 func (s *outboxScene) specFile() string {

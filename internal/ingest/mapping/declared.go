@@ -70,6 +70,9 @@ func (p *Mapper) Declare(name string, def *typesv1.Specification) (misfits []str
 			steps, misfits = append(steps, s), append(misfits, d.unknownNames(s)...)
 		}
 	}
+	if len(steps) == 0 { // the rows of an outbox are steps already
+		return nil
+	}
 	for _, f := range p.m.Facts {
 		if f.Spec == name && f.Kind == Opening {
 			misfits = append(misfits, d.unknown(f.Place.String()+": opening", "action", f.Action, false)...)

@@ -85,13 +85,15 @@ func (r relay) Read(ctx context.Context, into source.Sink) error {
 		return rd.look(ctx)
 	}
 	rd.health = &health{sink: sink}
-	rd.lease = &lease{session: table.session(), sink: sink, memory: r.options.Memory, holder: uuid.NewString(), destination: r.options.Destination.String()}
-	defer rd.lease.session.close()
 	if err := rd.session.checkRights(ctx); errors.As(err, new(mistake)) && !r.config.Patient {
 		return err
 	}
 	rd.remover = startRemover(context.WithoutCancel(ctx), table.session(), rd.health)
 	defer rd.remover.stop()
+	tending := table.session()
+	defer tending.close()
+	past := &trail{session: tending, sink: sink, memory: r.options.Memory, destination: r.options.Destination, answered: rd.remover.answered.Load}
+	rd.lease = &lease{session: tending, sink: sink, trail: past, holder: uuid.NewString()}
 
 	work, working := errgroup.WithContext(ctx)
 	work.Go(func() error { return rd.follow(working) })
@@ -115,6 +117,9 @@ func (r relay) tend(ctx context.Context, l *lease, h *health) error {
 	for {
 		heldBefore := l.held.Load()
 		err := l.renew(ctx)
+		if errors.Is(err, errOtherNamespace) {
+			return err
+		}
 		status := source.Status{Standby: err == nil && !l.held.Load()}
 		if l.held.Load() {
 			if !heldBefore {

@@ -25,4 +25,6 @@ type Receiver interface {
 	// Resume says that the source has kept the name of another Destination, or none. It returns when Spex knows of the gap, if
 	// there is one. ranBefore is set if the source has delivered to this Spex before.
 	Resume(ctx context.Context, earlier string, ranBefore bool) error
+	// WentBack says that the source was restored to a time before steps that Spex has. It returns when Spex knows of that gap.
+	WentBack(ctx context.Context) error
 }
