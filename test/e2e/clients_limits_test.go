@@ -86,5 +86,5 @@ func (s *clientScene) backlog() {
 			s.t.Errorf("a later step has overtaken %v", step)
 		}
 	}
-	s.wantInnocent(0)
+	s.wantInnocent(1) // all three processes have met the unreadable file
 }
