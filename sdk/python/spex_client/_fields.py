@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._signals import reraise_if_from_signal
-from ._values import is_name, text, utf8
+from ._values import is_name, own_text, text, utf8
 
 # This field names the fields that were left out. Spex leaves the rules that read them unchecked.
 DROPPED = "__dropped__"
@@ -29,7 +29,7 @@ def fields_of(values: object, limits: Limits, losses: list[str]) -> dict[str, st
     """Return the fields that Spex takes, and add a text to `losses` for each other field."""
     mapping: Any = values
     try:
-        fields = {name: text(value) for name, value in mapping.items() if value is not None}
+        fields = {name: own_text(value) for name, value in mapping.items() if value is not None}
         names = "".join(fields)
         fits = len(fields) <= limits.fields and len((names + "".join(fields.values())).encode()) <= limits.size
         if fits and names.isprintable() and "" not in fields:
@@ -52,7 +52,7 @@ def _fit(items: list[tuple[object, object]], limits: Limits, losses: list[str]) 
         name = ANY_FIELD
         try:
             name = _name_of(key, limits)
-            fields[name] = utf8(text(value)).decode()
+            fields[name] = utf8(own_text(value)).decode()
         except Exception as error:
             reraise_if_from_signal(error)
             dropped.append(name)
@@ -72,6 +72,8 @@ def _fit(items: list[tuple[object, object]], limits: Limits, losses: list[str]) 
 
 
 def _name_of(key: object, limits: Limits) -> str:
+    if isinstance(key, bytes):
+        key = key.decode()
     name = "null" if key is None else text(key)
     if not is_name(name, limits.size):
         raise ValueError("Spex refuses the name")

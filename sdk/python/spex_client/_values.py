@@ -37,16 +37,17 @@ def text(value: object) -> str:
             if abs(value.adjusted()) > MAX_DECIMAL_EXPONENT:
                 raise ValueError("the number has too many digits")
             return f"{value:f}"
-        case bytes() | bytearray() | memoryview():
-            return bytes(value).decode()
-    if _lacks_text(type(value)):
-        raise TypeError(f"a value of the type {type(value).__name__} has no text")
     return str(value)
 
 
-def _lacks_text(kind: type[object]) -> bool:
-    """Say whether `str` would give an address in memory, which differs for equal values and repeats for others."""
-    return kind.__str__ is object.__str__ and kind.__repr__ in _REPRS_WITH_ADDRESS
+def own_text(value: object) -> str:
+    """Like `text`, but raise for an address in memory, which differs for equal values and repeats for others."""
+    if type(value) is str:
+        return value
+    kind = type(value)
+    if kind.__str__ is object.__str__ and kind.__repr__ in _REPRS_WITH_ADDRESS:
+        raise TypeError(f"a value of the type {kind.__name__} has no text")
+    return text(value)
 
 
 def utf8(value: str) -> bytes:
@@ -67,23 +68,14 @@ def is_name(value: str, max_bytes: int = MAX_NAME_BYTES) -> bool:
 
 def request_id_of(value: object) -> str:
     """Return a request id, or its hash if Spex would refuse it, so that a repeated step still counts once."""
-    try:
-        request = text(value)
-    except UnicodeDecodeError:
-        if not isinstance(value, bytes | bytearray | memoryview):
-            raise
-        return _digest_of(bytes(value))
+    request = own_text(value)
     if not request or is_name(request, MAX_REQUEST_ID_BYTES):
         return request
     return hash_of(request)
 
 
 def hash_of(value: str) -> str:
-    return _digest_of(value.encode(errors="surrogatepass"))
-
-
-def _digest_of(value: bytes) -> str:
-    return "sha256:" + hashlib.sha256(value).hexdigest()
+    return "sha256:" + hashlib.sha256(value.encode(errors="surrogatepass")).hexdigest()
 
 
 def version_of(value: object) -> str:

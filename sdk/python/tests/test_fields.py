@@ -42,7 +42,7 @@ TRACE = "5e" * 16
 PARENT = f"00-{TRACE}-{'1' * 16}-01"
 LONG_ID = "r" * 129
 HASHED_ID = "sha256:" + hashlib.sha256(LONG_ID.encode()).hexdigest()
-HASHED_BYTES = "sha256:" + hashlib.sha256(b"\xff\x01").hexdigest()
+
 FIFTEEN = {f"f{n}": "1" for n in range(15)}
 
 # The options, the fields that they give in JSON, and the number of losses.
@@ -78,9 +78,7 @@ CASES: list[tuple[dict[str, Any], dict[str, Any], int]] = [
     ({"request_id": Unprintable(), "trace_id": "\ud800", "after": [Unprintable()]}, {}, 3),
     ({"data": {"a": object(), "b": uuid4, "c": [1]}}, {"data": {"c": "[1]", "__dropped__": "a,b"}}, 2),
     ({"request_id": object()}, {}, 1),
-    ({"data": {b"a": "ä".encode(), "b": b"\xff"}}, {"data": {"a": "ä", "__dropped__": "b"}}, 1),
-    ({"request_id": b"r", "after": bytearray(b"r")}, {"request_id": "r"}, 0),
-    ({"request_id": b"\xff\x01", "after": [b"\xff\x01"]}, {"request_id": HASHED_BYTES}, 0),
+    ({"data": {b"a": b"x"}, "request_id": b"r"}, {"data": {"a": "b'x'"}, "request_id": "b'r'"}, 0),
     ({"time": "1970-01-01T01:00:00+01:00", "version": 1}, {"version": "1"}, 1),
     ({"time": "2024-05-06T07:08:09+10:75"}, {}, 1),
     ({"data": {"a": Decimal("1e3")}, "request_id": Decimal("1e100000")}, {"data": {"a": "1000"}}, 1),
@@ -112,13 +110,13 @@ class FieldsTest(GatewayTest):
         self.assertEqual(spex.check(id, "pay", after=[LONG_ID], timeout=PATIENCE).conformance, "ok")
         self.assertEqual(spex.baggage(id, LONG_ID), spex.baggage(id, HASHED_ID))
 
-    def test_an_id_may_be_bytes(self) -> None:
+    def test_an_id_keeps_its_released_text(self) -> None:
         spex: Any = self.client()
-        id = str(uuid4())
-        spex.begin("order", id.encode())
-        self.assertEqual(spex.check(id, "checkout", timeout=PATIENCE).conformance, "ok")
-        self.assertEqual(spex.baggage(id.encode(), b"r"), spex.baggage(id, "r"))
-        self.assertRaisesRegex(AssertionError, "an id is unusable", spex.verify, object())
+        for id in (str(uuid4()).encode(), object()):
+            with spex.scope():
+                spex.begin("order", id)
+                self.assertEqual(spex.check(str(id), "checkout", timeout=PATIENCE).conformance, "ok")
+        self.assertRaisesRegex(AssertionError, "an id is unusable", spex.verify, None)
 
     def test_baggage_takes_any_value_of_a_header_and_names_no_cause_for_an_unusable_id(self) -> None:
         spex = self.client()
@@ -128,7 +126,7 @@ class FieldsTest(GatewayTest):
         self.assertEqual(spex.baggage(1, "r", b"a=1"), f"a=1,{own}")
         self.assertEqual(spex.baggage(1, "r", ["a=1", b"b=2"]), f"a=1,b=2,{own}")
         self.assertEqual(spex.baggage(1, odd, f"a=1,{own}"), "a=1")
-        self.assertEqual(spex.baggage(odd, "r", own), own)
+        self.assertEqual(spex.baggage("", "r", own), own)
 
     def test_the_timeout_of_a_job_reaches_the_caller_and_spex_learns_of_the_step(self) -> None:
         self.addCleanup(signal.signal, signal.SIGALRM, signal.getsignal(signal.SIGALRM))

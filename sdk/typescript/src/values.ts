@@ -1,7 +1,6 @@
 // The texts that Spex takes. Limits are in bytes of UTF-8.
-import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
-import { isDate, isUint8Array } from "node:util/types";
+import { isDate } from "node:util/types";
 
 /** The limit of an instance's id. */
 export const MAX_ID_BYTES = 512;
@@ -14,10 +13,6 @@ export function ownTextOf(value: unknown): string {
   if (typeof value === "function") throw new TypeError("a function has no text");
   if (typeof value !== "object" || value === null) return String(value);
   if (isDate(value)) return value.toISOString();
-  if (isUint8Array(value)) {
-    if (!isUtf8(value)) throw new TypeError("the bytes are no UTF-8");
-    return Buffer.from(value).toString();
-  }
   const text = String(value);
   const isDefault = Array.isArray(value) ? /\[object \w+\]/.test(text) : text === Object.prototype.toString.call(value);
   if (!isDefault) return text;
@@ -63,7 +58,7 @@ export function isName(text: string, maxBytes: number): boolean {
 }
 
 /** Returns a short name for a text, which is the same in all clients. */
-export function hashOf(text: string | Uint8Array): string {
+export function hashOf(text: string): string {
   return `sha256:${createHash("sha256").update(text).digest("hex")}`;
 }
 
@@ -71,9 +66,7 @@ export function hashOf(text: string | Uint8Array): string {
 export function requestIdOf(value: unknown): string | undefined {
   if (value === undefined || value === null || Number.isNaN(value)) return undefined;
   try {
-    const isBinary = typeof value === "object" && isUint8Array(value) && !isUtf8(value);
-    if (isBinary) return hashOf(value);
-    const text = ownTextOf(value);
+    const text = isDate(value) ? String(value) : ownTextOf(value); // an id must not change between releases
     return text === "" || isName(text, MAX_REQUEST_ID_BYTES) ? text : hashOf(text);
   } catch {
     return undefined;
