@@ -88,9 +88,18 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 }
 
 // lacks returns what the rules lack at a step of the history. A mark that names the action comes first.
-func (x excuser) lacks(seq uint64) rules.Lacks {
+func (x excuser) lacks(seq uint64) *rules.Lacks {
 	missing, possible := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
-	return func(action string) (unnamed *statev1.MissingStep) {
+	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
+			if len(m.Actions) > 0 {
+				return m
+			}
+			unnamed = m
+		}
+		return unnamed
+	}
+	withAction := func(action string) (unnamed *statev1.MissingStep) {
 		for _, m := range slices.Backward(missing) {
 			if slices.Contains(m.Actions, action) {
 				return m
@@ -101,6 +110,7 @@ func (x excuser) lacks(seq uint64) rules.Lacks {
 		}
 		return unnamed
 	}
+	return &rules.Lacks{Action: withAction, Since: since}
 }
 
 // cross follows the instance through the steps that may be missing since a time, and through the step seq.

@@ -122,6 +122,9 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 	if len(steps) == 1 {
 		marker{s}.excuseByUnplaced(rec, p, c, req, near)
 	}
+	if p.ruleSet.Follows() { // its fields must not pass for the newest ones
+		req.flags |= arrivedLate
+	}
 	req.flags &^= movable
 	return res, false
 }

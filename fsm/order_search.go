@@ -180,8 +180,8 @@ func (o *orderSearch) reproduces() bool {
 		}
 	}
 	replaced := func(d *statev1.RuleDeadline) bool { return d.Unreported || len(d.Earlier) > 0 }
-	return was.rules.GetIncomplete() == again.rules.GetIncomplete() && proto.Equal(was.rules.GetPartial(), again.rules.GetPartial()) &&
-		!slices.ContainsFunc(was.rules.GetDeadlines(), replaced)
+	lacksAlike := was.rules.GetIncomplete() == again.rules.GetIncomplete() && proto.Equal(was.rules.GetPartial(), again.rules.GetPartial())
+	return lacksAlike && proto.Equal(was.rules.GetRecall(), again.rules.GetRecall()) && !slices.ContainsFunc(was.rules.GetDeadlines(), replaced)
 }
 
 func subset(some, all []fault) bool {

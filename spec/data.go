@@ -20,7 +20,7 @@ const (
 	MaxRuleActions = 256
 	// MaxTextBytes bounds a description or an expression.
 	MaxTextBytes = 4 << 10
-	// MaxKeyFields bounds the fields of per.
+	// MaxKeyFields bounds the fields of per and for_every together.
 	MaxKeyFields = 4
 	// MaxKeys and MaxTotalsBytes bound the totals of an instance, and again its deadlines. Further keys are unchecked.
 	MaxKeys, MaxTotalsBytes = 1000, 64 << 10

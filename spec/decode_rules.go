@@ -20,7 +20,7 @@ const (
 )
 
 var (
-	ruleFields  = []string{"name", "description", "action", "per", "when", "require", "expect", "within"}
+	ruleFields  = []string{"name", "description", "action", "per", "for_every", "when", "require", "expect", "within"}
 	typeChoices = []choice[typesv1.DataType]{
 		{"text", typesv1.DataType_DATA_TYPE_TEXT},
 		{"number", typesv1.DataType_DATA_TYPE_NUMBER},
@@ -82,6 +82,8 @@ func (p *parser) rules(n *yaml.Node) ([]Rule, error) {
 				r.Actions, err = p.names(name, value, checkLongText)
 			case "per":
 				r.Per, err = p.names(name, value, checkLongText)
+			case "for_every":
+				r.ForEvery, err = p.names(name, value, checkLongText)
 			case "when":
 				if r.When, err = p.expression(name, value); err == nil && strings.TrimSpace(r.When) == "" {
 					err = p.fail(value, "when is empty", `write a condition such as state == "active", or remove it`)

@@ -22,7 +22,7 @@ type written struct {
 	wild bool
 }
 
-// transitions reads a list of transitions, with one transition for each state in a from.
+// transitions reads a list of transitions, with one transition for each state in a from and each action.
 func (p *parser) transitions(n *yaml.Node) (sys system, err error) {
 	items, err := p.list("transitions", n, MaxTransitions, transitionForm)
 	if err != nil {
@@ -42,19 +42,21 @@ func (p *parser) transitions(n *yaml.Node) (sys system, err error) {
 			sys.stays, sys.stayNodes = append(sys.stays, stay), append(sys.stayNodes, item)
 			continue
 		}
-		t, sources, err := p.transition(item)
+		t, sources, actions, err := p.transition(item)
 		if err != nil {
 			return sys, err
 		}
-		for _, t.From = range sources {
-			if line := lines[t.Transition]; line > 0 {
-				return sys, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t.Transition, line), "remove one of them")
+		for _, t.Action = range actions {
+			for _, t.From = range sources {
+				if line := lines[t.Transition]; line > 0 {
+					return sys, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t.Transition, line), "remove one of them")
+				}
+				lines[t.Transition] = item.Line
+				out = append(out, t)
 			}
-			lines[t.Transition] = item.Line
-			out = append(out, t)
-		}
-		if len(out) > MaxTransitions {
-			return sys, p.tooManySources(item)
+			if len(out) > MaxTransitions {
+				return sys, p.tooManySources(item)
+			}
 		}
 	}
 	sys.transitions = out
@@ -62,11 +64,11 @@ func (p *parser) transitions(n *yaml.Node) (sys system, err error) {
 }
 
 func (p *parser) tooManySources(n *yaml.Node) error {
-	return p.fail(n, fmt.Sprintf("with one transition for each state in from there are too many, the limit is %d", MaxTransitions), "split the specification")
+	return p.fail(n, fmt.Sprintf("with one transition for each state in from and each action there are too many, the limit is %d", MaxTransitions), "split the specification")
 }
 
-// transition reads one element of the list. It leaves t.From to the caller.
-func (p *parser) transition(n *yaml.Node) (t written, sources []string, err error) {
+// transition reads one element of the list. It leaves t.From and t.Action to the caller.
+func (p *parser) transition(n *yaml.Node) (t written, sources, actions []string, err error) {
 	t.node = n
 	given := map[string]bool{}
 	read := func(name string, _, value *yaml.Node) (err error) {
@@ -75,7 +77,7 @@ func (p *parser) transition(n *yaml.Node) (t written, sources []string, err erro
 			t.wild = target(value).Value == anyState
 			sources, err = p.names(name, value, CheckState)
 		case "action":
-			t.Action, err = p.checked(name, value, CheckAction)
+			actions, err = p.names(name, value, CheckAction)
 		case "to":
 			t.To, err = p.checked(name, value, CheckState)
 		case "description": // for the readers of the file
@@ -101,7 +103,7 @@ func (p *parser) transition(n *yaml.Node) (t written, sources []string, err erro
 			err = p.fail(n, "the transition has no field "+name, transitionForm)
 		}
 	}
-	return t, sources, err
+	return t, sources, actions, err
 }
 
 // entersStar reports whether a system begins in, or leads to, a state that is named like anyState. initial may be empty.

@@ -96,6 +96,7 @@ var syntaxHints = []struct {
 }{
 	{regexp.MustCompile(`(from:|\[)\s*\*\s*([,}]|$)`), `put the star in quotes: "*"`},
 	{regexp.MustCompile(`(require|when):\s+!`), negationHint},
+	{regexp.MustCompile(`(require|within|when):\s+[^\s'].*\?.*:`), "YAML takes the colon of ?: for its own: put the expression in single quotes"},
 	{regexp.MustCompile(`(require|within|when):\s+[^\s']`), "check the indentation, and put the whole expression in single quotes"},
 	{regexp.MustCompile(`-->`), "'spex spec apply' and 'spex lts convert' read a Mermaid diagram from a file that ends in .mmd"},
 }

@@ -29,7 +29,7 @@ func (s *Specification) rulesFromProto(m *typesv1.Specification) (err error) {
 	for _, r := range m.GetRules() {
 		s.Rules = append(s.Rules, Rule{
 			Name: r.GetName(), Description: r.GetDescription(), Actions: slices.Clone(r.GetActions()), Per: slices.Clone(r.GetPer()),
-			Require: r.GetRequire(), Expect: slices.Clone(r.GetExpect()), Within: r.GetWithin(), When: r.GetWhen(),
+			Require: r.GetRequire(), Expect: slices.Clone(r.GetExpect()), Within: r.GetWithin(), When: r.GetWhen(), ForEvery: slices.Clone(r.GetForEvery()),
 		})
 	}
 	return nil
@@ -50,7 +50,7 @@ func (s *Specification) rulesToProto(m *typesv1.Specification) {
 	for _, r := range s.Rules {
 		m.Rules = append(m.Rules, &typesv1.Rule{
 			Name: r.Name, Description: r.Description, Actions: slices.Clone(r.Actions), Per: slices.Clone(r.Per),
-			Require: r.Require, Expect: slices.Clone(r.Expect), Within: r.Within, When: r.When,
+			Require: r.Require, Expect: slices.Clone(r.Expect), Within: r.Within, When: r.When, ForEvery: slices.Clone(r.ForEvery),
 		})
 	}
 }

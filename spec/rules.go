@@ -33,6 +33,9 @@ type Rule struct {
 	// When, unless it is empty, is a condition. A step for which it is false need not fulfil Require, and opens no deadline. It
 	// still closes deadlines, and counts in totals.
 	When string
+	// ForEvery has fields that the steps with one of Actions need not have. When and Require are checked for each value that earlier
+	// steps have given these fields, with the totals of that value.
+	ForEvery []string
 }
 
 // Actions returns the actions of the transitions and of the parts, sorted.
@@ -170,6 +173,7 @@ func (s *Specification) validateRules() error {
 			checkNames(at+".action", r.Actions, MaxRuleActions, trigger),
 			checkNames(at+".expect", r.Expect, MaxRuleActions, action),
 			checkNames(at+".per", r.Per, MaxKeyFields, s.checkDeclared),
+			checkNames(at+".for_every", r.ForEvery, MaxKeyFields-len(r.Per), s.checkDeclared),
 		); err != nil {
 			return err
 		}
@@ -194,6 +198,10 @@ func (r Rule) checkForm(at string) error {
 		return malformed(at, "has neither require nor expect", "add a condition with require, or a deadline with expect and within")
 	case r.Require == "" && r.Within == "":
 		return malformed(at, "has expect without within", "add for example within: 5m")
+	case r.Require == "" && len(r.ForEvery) > 0:
+		return malformed(at+".for_every", "stands in a rule with expect", "write per, which gives each key its own deadline")
+	case slices.ContainsFunc(r.ForEvery, func(field string) bool { return slices.Contains(r.Per, field) }):
+		return malformed(at+".for_every", "has a field that is also in per", "keep it in per if the step names its key, and else in for_every")
 	case d == 0 && meantAsDuration.MatchString(r.Within):
 		return malformed(at+".within", quote(r.Within)+" is not a positive duration", "write for example 30s, 5m, 6h or 2d")
 	}

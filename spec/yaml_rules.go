@@ -58,6 +58,7 @@ func (r Rule) write(b *bytes.Buffer) {
 	field("action", scalar(r.Actions[0]), len(r.Actions) == 1)
 	field("action", flowList(r.Actions), len(r.Actions) > 1)
 	field("per", flowList(r.Per), len(r.Per) > 0)
+	field("for_every", flowList(r.ForEvery), len(r.ForEvery) > 0)
 	field("when", phrase(r.When), r.When != "")
 	field("require", phrase(r.Require), r.Require != "")
 	field("expect", flowList(r.Expect), len(r.Expect) > 0)

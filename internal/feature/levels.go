@@ -199,6 +199,12 @@ const (
 	LeftOut = 11
 	// Outbox: a watermark may count for specifications that are applied later.
 	Outbox = 11
+	// Previous: a rule can read the previous value of a field, whatever the action of its step.
+	Previous = 11
+	// ForEvery: a rule can be checked for every key at one step.
+	ForEvery = 11
+	// Arithmetic: rules can multiply, take an absolute value, and choose with ?:.
+	Arithmetic = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
@@ -208,6 +214,7 @@ var operations = map[string]uint32{
 	"has": Rules, "!": Rules, "neg": Rules, "in": Rules, "+": Rules, "-": Rules,
 	"==": Rules, "!=": Rules, "<": Rules, "<=": Rules, ">": Rules, ">=": Rules, "&&": Rules, "||": Rules,
 	"when": When, "state": When,
+	"previous": Previous, "*": Arithmetic, "abs": Arithmetic, "?:": Arithmetic,
 }
 
 // Operations returns the operands and operators of compiled rules, each with the level at which it begins.

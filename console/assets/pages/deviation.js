@@ -77,6 +77,7 @@ function aboutRule({ r, versions, all, overdue }, violated = null) {
     h('p.demand', null,
       deadline ? 'After ' : atEach(rule.actions[0]), names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
       deadline ? [', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : [', it requires ', expression(rule.require)],
+      rule.for_every?.length ? [' for every ', names(rule.for_every, 'and')] : null,
       rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.'),
     facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], (deadline || Number(c.withdrawn) > 0) && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
     violated,

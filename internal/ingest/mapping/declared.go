@@ -178,7 +178,7 @@ func (d *declared) unknownFields(steps []*Step) (misfits []string) {
 				need(rule, "data."+in.GetField())
 			}
 		}
-		for _, name := range rule.GetPer() {
+		for _, name := range slices.Concat(rule.GetPer(), rule.GetForEvery()) {
 			if !given["meta."+name] {
 				need(rule, "data."+name)
 			}

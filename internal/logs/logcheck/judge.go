@@ -186,6 +186,11 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 		if !storable(at) {
 			return i + 1, outOfRange
 		}
+		for _, e := range j.reading.Stepless(p, i) {
+			if err := trial.Step(&statev1.Step{ToState: e.State, Data: string(e.Data), Observation: &statev1.Observation{}}); err != nil {
+				return i + 1, err.Message
+			}
+		}
 		step.Action, step.ToState, step.EventTime, step.Data, step.Observation = s.Action, s.To, nanos(at), string(p.Data(i)), nil
 		if s.Action == "" {
 			step.Observation, j.observed.FromState = &j.observed, s.From

@@ -30,6 +30,8 @@ type names struct {
 	joined map[[2]string]bool
 	// ofEvent has the fields that rules read from steps.
 	ofEvent map[string]bool
+	// follows is the result of rules.Set.Follows.
+	follows bool
 }
 
 func namesOf(def *typesv1.Specification) *names {
@@ -37,7 +39,9 @@ func namesOf(def *typesv1.Specification) *names {
 		def: def, table: lookup.New(def), initial: def.GetInitialState(), learned: !lookup.Judges(def), discovered: true, readsTimes: readsTimes(def),
 		byAction: map[string][]*typesv1.Transition{}, forks: map[string]*typesv1.Transition{}, joined: map[[2]string]bool{},
 	}
-	n.beginnings = lookup.Beginnings{Table: n.table, Judges: !n.learned, Version: &version{Table: n.table, Set: rules.New(def)}}
+	set := rules.New(def)
+	n.beginnings = lookup.Beginnings{Table: n.table, Judges: !n.learned, Version: &version{Table: n.table, Set: set}}
+	n.follows = set.Follows()
 	_, n.ofEvent = fieldsOfRules(def)
 	for _, t := range def.GetTransitions() {
 		n.joined[[2]string{t.GetFrom(), t.GetTo()}] = true
@@ -96,7 +100,7 @@ func fieldsOfRules(def *typesv1.Specification) (ofCase, ofEvent map[string]bool)
 				ofEvent[in.GetField()] = true
 			}
 		}
-		for _, name := range r.GetPer() {
+		for _, name := range slices.Concat(r.GetPer(), r.GetForEvery()) {
 			ofEvent[name] = true
 		}
 	}

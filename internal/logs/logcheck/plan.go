@@ -84,6 +84,27 @@ func (r *Reading) Plan(c eventlog.Case) Plan {
 	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial), start.Created), After: 1}
 }
 
+// Stepless returns the events that come right before the i-th step of a plan, and that rules need although they are no steps: they may
+// give a field its previous value. For the number of the steps, it returns the events after the last one.
+func (r *Reading) Stepless(p *Plan, i int) (events []*eventlog.Event) {
+	if !r.follows {
+		return nil
+	}
+	from, to := 0, len(p.Events)
+	if i > 0 {
+		from = p.Steps[i-1].Event + 1
+	}
+	if i < len(p.Steps) {
+		to = p.Steps[i].Event
+	}
+	for n := from; n < to; n++ {
+		if p.Events[n].Data != "" {
+			events = append(events, &p.Events[n])
+		}
+	}
+	return events
+}
+
 // creates reports whether an event only says that its case is in the initial state from now on. An action of the specification that
 // never leads there says more.
 func (r *Reading) creates(e *eventlog.Event) bool {

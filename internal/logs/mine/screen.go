@@ -161,7 +161,7 @@ func (s *screen) addRule(m *typesv1.Rule, bit uint64) bool {
 			a.keyedBytes += size
 		}
 	}
-	return s.translate(r, m.Program)
+	return len(m.ForEvery) == 0 && s.translate(r, m.Program)
 }
 
 func (s *screen) action(name string) *screenedAction {

@@ -93,18 +93,20 @@ func (p pair) checks(action string) bool {
 func (p pair) join() (r spec.Rule, ok bool) {
 	a, b := p.rule, p.twin
 	r = spec.Rule{
-		Name: a.Name, Description: a.Description, Actions: extend(a.Actions, b.GetActions()), Per: a.Per,
+		Name: a.Name, Description: a.Description, Actions: extend(a.Actions, b.GetActions()), Per: a.Per, ForEvery: a.ForEvery,
 		Require: a.Require, Expect: extend(a.Expect, b.GetExpect()), Within: a.Within, When: a.When,
 	}
 	switch {
 	case countsWhatLacks(a, p.other) && !countsAllOf(a, b), countsWhatLacks(b, p.own) && !countsAllOf(b, a):
+		return r, false
+	case !slices.Equal(previousFields(a), previousFields(b)): // the code of one version may change such a field without reporting it
 		return r, false
 	case b == nil && len(a.Expect) > 0:
 		// The code of the other version may go on with the instance, and do so by an action of its own.
 		return r, !slices.ContainsFunc(a.Expect, p.other.lacks) && !slices.ContainsFunc(p.other.actions, p.own.lacks)
 	case b == nil:
 		return r, true
-	case !slices.Equal(a.Per, b.Per) || (a.Require == "") != (b.Require == ""):
+	case !sameKeys(a, b) || (a.Require == "") != (b.Require == ""):
 		return r, false
 	}
 	r.When, r.Require = combine(a.When, "&&", b.When), combine(a.Require, "||", b.Require)
@@ -123,6 +125,16 @@ func countsWhatLacks(r *typesv1.Rule, v *version) bool {
 	return slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool {
 		return in.Action != "" && v.lacks(in.Action) && !slices.Contains(r.Actions, in.Action)
 	})
+}
+
+// previousFields returns the fields whose previous values a rule reads. The rule may be nil.
+func previousFields(r *typesv1.Rule) (fields []string) {
+	for _, in := range r.GetProgram() {
+		if in.Op == "previous" {
+			fields = append(fields, in.Field)
+		}
+	}
+	return union(fields)
 }
 
 // countsAllOf reports whether a condition reads every action that its twin reads. It then sees all steps that matter, whichever code

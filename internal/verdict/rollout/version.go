@@ -98,7 +98,11 @@ func (v *version) hasRule(r *typesv1.Rule) bool {
 func sameMeaning(a, b *typesv1.Rule) bool {
 	sameTexts := a.Require == b.Require && a.When == b.When && a.Within == b.Within
 	sameActions := slices.Equal(union(a.Actions), union(b.Actions)) && slices.Equal(union(a.Expect), union(b.Expect))
-	return sameTexts && sameActions && slices.Equal(a.Per, b.Per)
+	return sameTexts && sameActions && sameKeys(a, b)
+}
+
+func sameKeys(a, b *typesv1.Rule) bool {
+	return slices.Equal(a.Per, b.Per) && slices.Equal(a.ForEvery, b.ForEvery)
 }
 
 // reads reports whether a compiled rule has one of some operands.

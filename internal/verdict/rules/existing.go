@@ -15,7 +15,10 @@ import (
 // maxKeptBytes bounds the steps that an open past keeps for the check.
 const maxKeptBytes = 64 << 10
 
-func (u use) checksRows() bool { return u.triggers && len(u.Expect) == 0 && len(u.totals) > 0 }
+// checksRows is false for a rule with for_every, since no key fails before all other rows.
+func (u use) checksRows() bool {
+	return u.triggers && len(u.Expect)+len(u.ForEvery) == 0 && len(u.totals) > 0
+}
 
 // limitKept gives up the check of an open past that has too many steps.
 func limitKept(p *statev1.PartialTotals) {
@@ -67,19 +70,29 @@ func (c *check) checkRows(seq uint64, mends bool) {
 func (c *check) checkFinal(action, state string) {
 	c.Action, c.Data, c.EventTime, c.To = action, "", 0, state
 	for _, u := range c.set.byAction[action] {
-		if !u.checksRows() || c.state.Broken&u.bit() != 0 {
-			continue
-		}
-		key, why := c.key(u.rule)
-		if why == nil {
-			totals, _ := c.totals(make([]value, 0, 4), u.rule, findEntry(c.state.Totals, u.index, key))
-			why = c.trigger(u.rule, key, c.readable(u.rule, totals))
+		var why *cause
+		switch {
+		case c.state.Broken&u.bit() != 0:
+		case u.triggers && len(u.ForEvery) > 0:
+			why = c.requireEvery(u.rule)
+		case u.checksRows():
+			why = c.requireFinal(u.rule)
 		}
 		if why != nil && c.state.Unchecked&u.bit() == 0 {
 			c.uncheck(u.rule, why)
 		}
 	}
 	c.To = "" // the rows of the past had unknown states
+}
+
+// requireFinal is checkFinal for a rule without for_every. It returns why the rule is unchecked, or nil.
+func (c *check) requireFinal(r *rule) *cause {
+	key, why := c.key(r)
+	if why != nil {
+		return why
+	}
+	totals, _ := c.totals(make([]value, 0, 4), r, findEntry(c.state.Totals, r.index, key))
+	return c.trigger(r, key, c.memoryOf(r, key, totals))
 }
 
 // checkAction checks the steps with one action against a rule, until one breaks it. It returns why some are unchecked, or nil.
@@ -111,7 +124,7 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 		g := group{c, r, byKey[key], c.readable(r, totals), make([]value, len(totals))}
 		blamed, unknown := g.blame()
 		if why = cmp.Or(why, unknown); blamed >= 0 {
-			c.require(r, key, g.before(blamed, true, true))
+			c.require(r, key, memory{values: g.before(blamed, true, true)})
 			break
 		}
 	}

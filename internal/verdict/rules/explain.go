@@ -50,15 +50,18 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	case f.Kind == Overdue:
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
 	case f.Kind == Unchecked && f.ExistingRows:
-		f.Explanation = fmt.Sprintf("Rule %s was not checked for the existing rows of %q: %s", name, id, whyUnchecked(f, form))
+		f.Explanation = fmt.Sprintf("Rule %s was not checked for the existing rows of %q: %s", name, id, r.whyUnchecked(f, form))
 	case f.Kind == Unchecked:
-		f.Explanation = fmt.Sprintf("Rule %s was not checked for %q: %s", name, id, whyUnchecked(f, form))
+		f.Explanation = fmt.Sprintf("Rule %s was not checked for %q: %s", name, id, r.whyUnchecked(f, form))
 	default:
 		f.Explanation = fmt.Sprintf("Step %d %q of %q breaks rule %s", f.Seq, f.Action, id, name)
 		if f.ExistingRows {
 			f.Explanation = fmt.Sprintf("Existing rows of %q for %q break rule %s", id, f.Action, name)
 		}
+		failed, first := r.forFailed(f)
+		f.Explanation += failed
 		if filled, ok := r.withValues(f.Values); ok {
+			filled = first + filled
 			f.Explanation += fmt.Sprintf(", which requires %s%s: %s is false", strings.Join(strings.Fields(r.Require), " "), r.condition(), filled)
 		}
 		f.Explanation += "."
@@ -102,11 +105,40 @@ func (r *rule) forKey(key []string) string {
 	if len(key) == 0 || len(key) != len(r.GetPer()) {
 		return ""
 	}
-	parts := make([]string, len(key))
-	for i, v := range key {
-		parts[i] = fmt.Sprintf("%s %q", r.Per[i], v)
+	return " for " + namedKey(r.Per, key, " and ")
+}
+
+// namedKey writes the values of a key behind the names of their fields.
+func namedKey(fields, values []string, separator string) string {
+	parts := make([]string, min(len(fields), len(values)))
+	for i := range parts {
+		parts[i] = fmt.Sprintf("%s %q", fields[i], values[i])
 	}
-	return " for " + strings.Join(parts, " and ")
+	return strings.Join(parts, separator)
+}
+
+// forFailed returns the words that name the failed keys of a finding, and those that say to which of them its values belong. Both may
+// be empty.
+func (r *rule) forFailed(f *typesv1.Finding) (failed, first string) {
+	if len(f.FailedKeys) == 0 || len(r.GetForEvery()) == 0 {
+		return "", ""
+	}
+	var keys []string
+	for _, key := range f.FailedKeys {
+		keys = append(keys, namedKey(r.ForEvery, key.Values, " with "))
+	}
+	if f.MoreFailedKeys > 0 {
+		keys = append(keys, fmt.Sprintf("%d more", f.MoreFailedKeys))
+	}
+	failed = keys[0]
+	if last := len(keys) - 1; last > 0 {
+		failed = strings.Join(keys[:last], ", ") + " and " + keys[last]
+		first = "for " + keys[0] + ", "
+	}
+	if len(f.Key) > 0 {
+		return ", with " + failed, first
+	}
+	return " for " + failed, first
 }
 
 // condition returns when as the end of a sentence, or "".
@@ -136,7 +168,7 @@ var howToWrite = map[typesv1.DataType]string{
 	typesv1.DataType_DATA_TYPE_BOOL:     " Write true or false.",
 }
 
-func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
+func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	place := fmt.Sprintf("step %d", f.FieldSeq)
 	if f.FieldSeq == 1 {
 		place = "its metadata"
@@ -154,13 +186,26 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		if f.Text != "" { // leftout.Key, unless it is erased
 			return fmt.Sprintf("%s has no %q, and its sender has left out fields that were malformed or over a limit. Send fewer or shorter fields, in UTF-8.", place, f.Field)
 		}
+		if slices.Contains(r.GetPer(), f.Field) && f.FieldSeq == f.Seq && MayMeanEvery(r.Rule, f.Action) {
+			return fmt.Sprintf("%s has no %q. If the rule is meant for all keys at once, write for_every in place of per.", place, f.Field)
+		}
 		return fmt.Sprintf("%s has no %q.", place, f.Field)
 	case malformed:
 		return fmt.Sprintf("%q of %s is %q.%s", f.Field, place, f.Text, howToWrite[form])
 	case overflow:
+		if slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool { return in.Op == "*" }) {
+			return "a result has more than 20 digits before the point or 18 after, or is a duration with a part of a nanosecond."
+		}
 		return "a sum has more than 20 digits before the point."
 	case noStep:
 		return fmt.Sprintf("no %q came before step %d. If that is allowed, let the rule test for it with count.", f.Field, f.Seq)
+	case noPrevious:
+		return fmt.Sprintf("no step before step %d has %q. If that is allowed, let the rule test for it with has(%s).", f.Seq, f.Field, LastSource(f.Field))
+	case previousUnknown:
+		if f.FieldSeq != 0 {
+			return fmt.Sprintf("it depends on %s, which has no valid %q.", place, f.Field)
+		}
+		return fmt.Sprintf("the previous %q is unknown. A step came late, or the instance was adopted, resynchronised, mocked or migrated.", f.Field)
 	case noTotals:
 		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
 	case pastTime:
@@ -181,55 +226,4 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return fmt.Sprintf("the instance has reached the limit of %d keys or %d KiB of totals. Divide it into several instances.", spec.MaxKeys, spec.MaxTotalsBytes>>10)
 	}
 	return "its stored form is not valid. Apply the specification again."
-}
-
-// term is a part of an expression in words, and how loosely its last operator binds.
-type term struct {
-	text  string
-	loose int
-}
-
-var looseness = map[string]int{"+": 1, "-": 1, "in": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 3, "||": 4}
-
-func (t term) within(loose int) string {
-	if t.loose > loose {
-		return "(" + t.text + ")"
-	}
-	return t.text
-}
-
-// withValues writes the expression with the values of a finding in the places of its operands, if they fit.
-func (p *program) withValues(values []string) (text string, ok bool) {
-	var stack []term
-	for _, in := range p.code {
-		args, loose := stack[len(stack)-in.operands:], looseness[in.Op]
-		switch {
-		case in.Op == "const":
-			text = literals(in.Type, in.Literals)
-		case in.operands == 0 && len(values) == 0:
-			return "", false
-		case in.operands == 0:
-			text, values = literals(in.Type, values[:1]), values[1:]
-		case in.Op == "has":
-			text = "has(" + strings.Replace(args[0].text, unknownOperand, "nothing", 1) + ")"
-		case in.Op == "in":
-			text = args[0].within(loose) + " in [" + literals(in.Type, in.Literals) + "]"
-		case in.operands == 1:
-			text = strings.Replace(in.Op, "neg", "-", 1) + args[0].within(0)
-		default:
-			text = args[0].within(loose) + " " + in.Op + " " + args[1].within(loose-1)
-		}
-		stack = append(stack[:len(stack)-in.operands], term{text, loose})
-	}
-	return text, text != "" && len(values) == 0
-}
-
-func literals(t typesv1.DataType, values []string) string {
-	values = slices.Clone(values)
-	for i, v := range values {
-		if t == typesv1.DataType_DATA_TYPE_TEXT && v != unknownOperand && v != leftOutOperand {
-			values[i] = strconv.Quote(v)
-		}
-	}
-	return strings.Join(values, ", ")
 }

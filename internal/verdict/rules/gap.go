@@ -18,6 +18,7 @@ func (c *check) bridge() {
 			c.state.Incomplete |= r.bit()
 		}
 	}
+	c.set.forget(c.state)
 	if c.Unseen != nil {
 		c.crossGap()
 	} else {

@@ -1,9 +1,7 @@
 package rules
 
 import (
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -36,9 +34,11 @@ type limit struct {
 	addends []addend
 }
 
-// addend is an operand on one side of a limit.
+// addend is an operand on one side of a limit, or a part of that side that is no sum, such as a product.
 type addend struct {
+	// instruction is the last one of code.
 	*instruction
+	code               []instruction
 	subtracted, onLeft bool
 	// strains means that a greater value brings the rule closer to failing.
 	strains bool
@@ -70,7 +70,8 @@ func limitOf(code []instruction, actions []string) *limit {
 	l.takeSide(left, addend{onLeft: true})
 	slices.Reverse(l.addends)
 	hasSum := slices.ContainsFunc(l.addends, func(a addend) bool { return a.Op == "sum" && a.Type == typesv1.DataType_DATA_TYPE_NUMBER })
-	if !hasSum {
+	mayHideAmounts := slices.ContainsFunc(l.addends, func(a addend) bool { return a.strains && len(a.code) > 1 })
+	if !hasSum || mayHideAmounts {
 		return nil
 	}
 	isAmount := func(a addend) bool { return a.Op == "sum" || a.Op == "data" }
@@ -111,7 +112,9 @@ func (l *limit) takeSide(code []instruction, a addend) []instruction {
 	last := len(code) - 1
 	a.instruction = &code[last]
 	rest := code[:last]
-	if a.operands == 0 {
+	if a.Op != "+" && a.Op != "-" && a.Op != "neg" {
+		first := beginning(code)
+		a.code, rest = code[first:], code[:first]
 		onSmallerSide := a.onLeft == (l.op[0] == '<')
 		a.strains = onSmallerSide != a.subtracted
 		l.addends = append(l.addends, a)
@@ -128,6 +131,15 @@ func (l *limit) takeSide(code []instruction, a addend) []instruction {
 	return rest
 }
 
+// beginning returns where the expression begins with which some code ends.
+func beginning(code []instruction) int {
+	at := len(code)
+	for needed := 1; needed > 0; needed += code[at].operands - 1 {
+		at--
+	}
+	return at
+}
+
 // isRunningTotal reports whether an addend is one half of sum.A.F + data.F, in a rule for the action A.
 func (l *limit) isRunningTotal(a addend, actions []string) bool {
 	isPair := func(sum, data addend) bool {
@@ -139,6 +151,13 @@ func (l *limit) isRunningTotal(a addend, actions []string) bool {
 	})
 }
 
+func (a *addend) value(st *Step, totals []value) value {
+	if len(a.code) == 1 {
+		return a.operand(st, totals)
+	}
+	return evaluate(a.code, st, totals, nil)
+}
+
 // weigh notes on which side of zero the limited amounts of a step are. Amounts of 0 say nothing, and neither does a bound of 0.
 func (c *check) weigh(r *rule, totals []value) {
 	if r.limit == nil {
@@ -147,8 +166,9 @@ func (c *check) weigh(r *rule, totals []value) {
 	var zero number
 	var bound value
 	away := false
-	for _, a := range r.limit.addends {
-		v := a.operand(c.Step, totals)
+	for i := range r.limit.addends {
+		a := &r.limit.addends[i]
+		v := a.value(c.Step, totals)
 		if v.unknown != nil {
 			return
 		}
@@ -196,30 +216,7 @@ func OtherSign(r *typesv1.Rule) (meant string, negative bool) {
 		case *side != "":
 			*side += " + "
 		}
-		*side += a.source()
+		*side += write(a.code, (*instruction).source).within(looseness["*"])
 	}
 	return left + " " + l.op + " " + right, negative
-}
-
-var (
-	identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	keywords   = []string{"in", "true", "false", "null"}
-)
-
-// source writes a numeric operand as a rule has it.
-func (in *instruction) source() string {
-	if in.Op == "const" {
-		return in.Literals[0]
-	}
-	text := in.Op
-	for _, name := range []string{in.Action, in.Field} {
-		switch {
-		case name == "":
-		case identifier.MatchString(name) && !slices.Contains(keywords, name):
-			text += "." + name
-		default:
-			text += "[" + strconv.Quote(name) + "]"
-		}
-	}
-	return text
 }

@@ -25,16 +25,17 @@ type Change struct {
 func Compare(from, to *Set) *Change {
 	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, stays: to.stays, byAction: map[string][]use{}}}
 	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
+	sameField := func(a, b string) bool { return a == b && from.types[a] == to.types[b] }
 	for _, old := range from.rules {
 		i := to.Index(old.Name)
 		if c.place = append(c.place, i); i < 0 {
 			continue
 		}
 		switch r := to.rules[i]; {
-		case !slices.EqualFunc(old.Per, r.Per, func(a, b string) bool { return a == b && from.types[a] == to.types[b] }):
+		case !slices.EqualFunc(old.Per, r.Per, sameField), !slices.EqualFunc(old.ForEvery, r.ForEvery, sameField):
 		case sameNames(old.Actions, r.Actions) && sameNames(old.Expect, r.Expect) && slices.EqualFunc(old.Program, r.Program, equal):
 			c.same, c.kept = c.same|r.bit(), c.kept|r.bit()
-		case len(old.Expect)+len(r.Expect) == 0 && slices.EqualFunc(old.totals, r.totals, equal):
+		case len(old.Expect)+len(r.Expect) == 0 && slices.EqualFunc(old.totals, r.totals, equal) && slices.EqualFunc(old.previous, r.previous, equal):
 			c.kept |= r.bit()
 		}
 	}
@@ -43,6 +44,8 @@ func Compare(from, to *Set) *Change {
 			c.rebuilt.byAction[action] = uses
 		}
 	}
+	c.rebuilt.following = slices.DeleteFunc(slices.Clone(to.following), func(r *rule) bool { return !c.rebuilds(r) })
+	c.rebuilt.readers = to.readers
 	return c
 }
 
@@ -51,7 +54,7 @@ func sameNames(a, b []string) bool {
 }
 
 func (c *Change) rebuilds(r *rule) bool {
-	return c.kept&r.bit() == 0 && len(r.totals)+len(r.Expect) > 0
+	return c.kept&r.bit() == 0 && (len(r.totals)+len(r.Expect) > 0 || r.follows())
 }
 
 // SameRule reports whether both versions have a rule, with the same meaning.
@@ -125,6 +128,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
 	replayed := Clone(state)
 	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsIdle())
+	unsure := c.rebuilt.Follows() && p.Unrecorded(NoAction)
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
 			seq, p.First = p.Last, p.Last
@@ -132,7 +136,8 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 			replayed = Clone(state)
 		}
 		st := p.Step(seq)
-		m.Work += (1 + len(c.rebuilt.byAction[st.Action])) * weight(replayed)
+		st.Unsure = unsure
+		m.Work += (1 + len(c.rebuilt.byAction[st.Action]) + len(c.rebuilt.following)) * weight(replayed)
 		replayed = c.rebuilt.Check(replayed, st).State
 	}
 	m.Work += weight(replayed)
@@ -149,7 +154,8 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	if p.Unrecorded != nil {
 		replayed.Incomplete = replayed.Incomplete&^c.kept | state.Incomplete
 	}
-	state.Totals, state.Incomplete, state.Full = replayed.Totals, replayed.Incomplete, replayed.Full
+	state.Totals, state.Incomplete, state.Full, state.Recall = replayed.Totals, replayed.Incomplete, replayed.Full, replayed.Recall
+	c.forgetUnseen(p, state)
 	for _, d := range replayed.Deadlines {
 		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
 			d.Unreported, m.Overdue = d.Overdue, m.Overdue || d.Overdue
@@ -167,7 +173,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // as Check opens them
 	})
 	for _, r := range c.to.rules {
-		lacks := (state.Incomplete|state.Full|lacking(state))&r.bit() != 0 || lacksData(state.Totals, r)
+		lacks := r.lacksEarlier(state)
 		if lacks { // a changed rule that was unchecked stays so while its totals are unknown
 			state.Unchecked |= c.moved(p.State.GetUnchecked()) & r.bit()
 		}
@@ -186,6 +192,32 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		m.State = state
 	}
 	return m
+}
+
+// forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.
+func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
+	for _, r := range c.to.following {
+		mayLack := func(action string) bool {
+			if c.rebuilds(r) {
+				return p.Unrecorded(action) || p.Unseen(action)
+			}
+			return !slices.Contains(c.from.actions, action) && p.Unseen(action)
+		}
+		if slices.ContainsFunc(c.to.actions, mayLack) {
+			r.forget(state, &cause{reason: noTotals})
+		}
+	}
+}
+
+// lacksEarlier reports whether something is unknown that a rule reads of earlier steps.
+func (r *rule) lacksEarlier(state *statev1.RuleState) bool {
+	if r.follows() && r.lacksRecall(state) {
+		return true
+	}
+	if r.follows() && len(r.totals) == 0 {
+		return false
+	}
+	return (state.Incomplete|state.Full|lacking(state))&r.bit() != 0 || lacksData(state.Totals, r)
 }
 
 // doubtUnrecorded puts those rebuilt deadlines in doubt whose expected step the history would not show.
@@ -256,7 +288,9 @@ func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDe
 }
 
 // weight says how much dearer many keys make the work on a state.
-func weight(s *statev1.RuleState) int { return 1 + len(s.Totals)/512 + len(s.Deadlines)/32 }
+func weight(s *statev1.RuleState) int {
+	return 1 + (len(s.Totals)+len(s.GetRecall().GetEntries()))/512 + len(s.Deadlines)/32
+}
 
 // lacksData reports whether a total of a rule is unknown because of the data of a step.
 func lacksData(totals []byte, of *rule) bool {
@@ -290,6 +324,12 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 		}
 	}
 	state.Totals, state.Partial = c.carryEntries(old.GetTotals()), c.carryPartial(old.GetPartial())
+	if entries := c.carryEntries(old.GetRecall().GetEntries()); len(entries) > 0 {
+		state.Recall = &statev1.Recall{Entries: entries}
+	}
+	if p.First > 1 {
+		c.rebuilt.forget(state)
+	}
 	for _, d := range old.GetDeadlines() {
 		if place, ok := c.carried(int(d.Rule)); ok {
 			state.Deadlines = append(state.Deadlines, p.deadline(d, place))

@@ -18,21 +18,37 @@ import (
 // MissingStep is the reason of a finding that a missing step could explain.
 const MissingStep = typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 
-// Lacks returns the mark of an earlier step that may have had an action, or nil.
-type Lacks func(action string) *statev1.MissingStep
+// Lacks tells which steps are missing before a step. Each function returns the mark of such a step, or nil.
+type Lacks struct {
+	// Action is for the steps that may have had an action.
+	Action func(action string) *statev1.MissingStep
+	// Since is for the steps that may have followed an earlier step, and with 0 for all.
+	Since func(seq uint64) *statev1.MissingStep
+}
 
-// of returns the mark that concerns an operand, or nil.
-func (lacks Lacks) of(operand *typesv1.Instruction) *statev1.MissingStep {
-	if operand.Action == "" {
+// since is Since, if lacks may be nil.
+func (lacks *Lacks) since(seq uint64) *statev1.MissingStep {
+	if lacks == nil {
 		return nil
 	}
-	return lacks(operand.Action)
+	return lacks.Since(seq)
+}
+
+// of returns the mark that concerns an operand, or nil. since is that of the memory.
+func (lacks *Lacks) of(operand *typesv1.Instruction, since uint64) *statev1.MissingStep {
+	switch {
+	case operand.Op == "previous":
+		return lacks.Since(since)
+	case operand.Action == "":
+		return nil
+	}
+	return lacks.Action(operand.Action)
 }
 
 // in returns a mark that concerns an expression, or nil.
-func (lacks Lacks) in(code []instruction) (m *statev1.MissingStep) {
+func (lacks *Lacks) in(code []instruction, since uint64) (m *statev1.MissingStep) {
 	for _, in := range code {
-		m = cmp.Or(m, lacks.of(in.Instruction))
+		m = cmp.Or(m, lacks.of(in.Instruction, since))
 	}
 	return m
 }
@@ -44,22 +60,27 @@ func (r *rule) withMissing(total *typesv1.Instruction, v value, m *statev1.Missi
 	}
 	limited := total.Op == "sum" && r.limit != nil && slices.Contains(r.Actions, total.Action)
 	grows := total.Op == "count" || limited && !m.MayLower
-	return value{n: v.n, unknown: &cause{reason: MissingStep, field: total.Action, text: m.Reason, atLeast: grows && v.unknown == nil}}
+	return value{n: v.n, unknown: &cause{reason: MissingStep, field: cmp.Or(total.Action, total.Field), text: m.Reason, atLeast: grows && v.unknown == nil}}
 }
 
-// despiteMissing returns the result v of a rule if it holds whatever the missing steps were, and otherwise an unknown value. A pass is
-// in doubt only for a step that is known to have happened.
-func (c *check) despiteMissing(r *rule, totals []value, v value) value {
-	if m := c.Lacks.in(r.when); m != nil && v == truth(false) {
-		return value{unknown: &cause{reason: MissingStep, field: c.Action, text: m.Reason}}
+// despiteMissing returns the result v of a rule if it holds whatever the missing steps were, and otherwise an unknown value.
+func (c *check) despiteMissing(r *rule, m memory, v value) value {
+	if mark := c.Lacks.in(r.when, m.since); mark != nil && v == truth(false) {
+		return value{unknown: &cause{reason: MissingStep, field: c.Action, text: mark.Reason}}
 	}
-	known := slices.Clone(totals)
-	for i, t := range r.totals {
-		if m := c.Lacks(t.Action); v == truth(false) || len(m.GetActions()) > 0 {
-			known[i] = r.withMissing(t, totals[i], m)
+	return r.run(c.Step, c.besideMissing(r, m, v))
+}
+
+// besideMissing returns what the missing steps leave of a memory that has given the result v. A pass is in doubt only for a step that is
+// known to have happened.
+func (c *check) besideMissing(r *rule, m memory, v value) []value {
+	known := slices.Clone(m.values)
+	for i, operand := range slices.Concat(r.totals, r.previous) {
+		if mark := c.Lacks.of(operand, m.since); v == truth(false) || len(mark.GetActions()) > 0 {
+			known[i] = r.withMissing(operand, known[i], mark)
 		}
 	}
-	return r.run(c.Step, known)
+	return known
 }
 
 // Lowers reports whether a step has a negative amount that a rule sums up.
@@ -87,7 +108,7 @@ func (v value) unbounded() value {
 // combineUnknown is combine for operands of which at least one is unknown.
 func combineUnknown(op string, a, b value) value {
 	unknown := value{unknown: cmp.Or(a.unknown, b.unknown)}
-	if !a.hasFloor() || !b.hasFloor() {
+	if !a.hasFloor() || !b.hasFloor() || op == "*" {
 		return unknown.unbounded()
 	}
 	lowest := combine(op, value{n: a.n}, value{n: b.n})
@@ -115,30 +136,31 @@ func combineUnknown(op string, a, b value) value {
 
 // Explained reports whether the totals of missing steps could explain the finding of a rule. A broken rule that has lost its values
 // counts as explained by other actions than its own.
-func (s *Set) Explained(f *typesv1.Finding, lacks Lacks) bool {
+func (s *Set) Explained(f *typesv1.Finding, lacks *Lacks) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
 		return false
 	}
 	r := s.rules[i]
 	switch {
-	case lacks.in(r.when) != nil:
+	case lacks.in(r.when, f.FieldSeq) != nil:
 		return true
-	case lacks.in(r.code) == nil:
+	case lacks.in(r.code, f.FieldSeq) == nil:
 		return false
 	case f.Kind == Overdue:
 		return true
 	case len(f.Values) == 0:
-		return r.counts(func(action string) bool { return lacks(action) != nil && !slices.Contains(r.Actions, action) })
+		isOther := func(action string) bool { return lacks.Action(action) != nil && !slices.Contains(r.Actions, action) }
+		return len(r.previous) > 0 || r.counts(isOther)
 	}
 	stillFalse, _, _ := falseFor(slices.Clone(r.code), f.Values, func(operand *typesv1.Instruction, v value) value {
-		return r.withMissing(operand, v, lacks.of(operand))
+		return r.withMissing(operand, v, lacks.of(operand, f.FieldSeq))
 	})
 	return !stillFalse
 }
 
-// Counts reports whether a rule has a total of an action.
-func (s *Set) Counts(action string) bool { return s.counting(action) != 0 }
+// Counts reports whether each step with an action may change what a rule reads of earlier steps.
+func (s *Set) Counts(action string) bool { return s.counting(action) != 0 || s.Follows() }
 
 // Expects returns the actions that meet the deadline of a rule.
 func (s *Set) Expects(rule string) []string {

@@ -46,6 +46,40 @@ func (a number) times(n uint64) number {
 	return number{int64(uint64(a.hi)*n + hi), lo}
 }
 
+// timesDecimal multiplies a by a decimal. exact is false if the product has too many digits, before the point or after.
+func (a number) timesDecimal(b number) (product number, exact bool) {
+	negative := a.hi < 0 != (b.hi < 0)
+	var wide [4]uint64 // the lowest word first
+	for i, x := range a.magnitude() {
+		var carry uint64
+		for k, y := range b.magnitude() {
+			hi, lo := bits.Mul64(x, y)
+			lo, first := bits.Add64(lo, carry, 0)
+			lo, second := bits.Add64(lo, wide[i+k], 0)
+			wide[i+k], carry = lo, hi+first+second
+		}
+		wide[i+2] = carry
+	}
+	var rest uint64
+	for i := len(wide) - 1; i >= 0; i-- {
+		wide[i], rest = bits.Div64(rest, wide[i], unit)
+	}
+	product = number{int64(wide[1]), wide[0]}
+	fits := wide[3]|wide[2] == 0 && product.hi >= 0 && product.fits()
+	if negative {
+		product = product.negated()
+	}
+	return product, fits && rest == 0
+}
+
+// magnitude returns the two words of the absolute value, the lower one first.
+func (a number) magnitude() [2]uint64 {
+	if a.hi < 0 {
+		a = a.negated()
+	}
+	return [2]uint64{a.lo, uint64(a.hi)}
+}
+
 func (a number) negated() number { return number{^a.hi, ^a.lo}.plus(number{lo: 1}) }
 
 // fits reports whether a has few enough digits. A sum of two that fit does not fit if it has wrapped around.

@@ -83,7 +83,7 @@ func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 // Differ reports whether two accounts of a step give a declared field different values, and a rule concerns its action. Times do not
 // count, since clocks differ.
 func (s *Set) Differ(action string, a, b Data) bool {
-	if len(s.byAction[action]) == 0 {
+	if len(s.byAction[action]) == 0 && !s.Follows() {
 		return false
 	}
 	for field, text := range a.All() {

@@ -10,21 +10,27 @@ import (
 // RuleState.Incomplete gives up all totals of a rule. From feature.Past on, the totals of single actions can be unknown instead. The
 // rule then goes on counting the others, so that the past of those actions makes it whole again.
 
-// Lack returns a state in which the totals of an action are unknown. It changes the old state, which may be nil.
+// Lack returns a state that lacks a step with an action. It changes the old state, which may be nil.
 func (s *Set) Lack(state *statev1.RuleState, action string) *statev1.RuleState {
-	rules := s.counting(action)
-	if rules == 0 {
+	if !s.Counts(action) {
 		return state
 	}
 	state = s.begin(state, nil).state
-	lack(state, action, rules).Filling = 0
+	if rules := s.counting(action); rules != 0 {
+		lack(state, action, rules).Filling = 0
+	}
+	s.forget(state)
 	return state
 }
 
-// LackSome makes the totals of the actions unknown that pass a test. The state is not nil.
+// LackSome prepares a state, which is not nil, for steps among which those with some actions may be missing anywhere.
 func (s *Set) LackSome(state *statev1.RuleState, some func(action string) bool) {
+	anyLacks := s.Follows() && (some(NoAction) || slices.ContainsFunc(s.actions, some))
 	for _, r := range s.rules {
 		r.lackSome(state, some)
+		if r.follows() && anyLacks {
+			lack(state, NoAction, r.bit())
+		}
 	}
 }
 

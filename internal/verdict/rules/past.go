@@ -40,7 +40,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	for _, doubt := range state.GetDoubts() {
 		doubt.KeysTell = doubt.KeysTell && len(part.Steps) == 0
 	}
-	if !slices.ContainsFunc(s.rules, func(r *rule) bool { return len(r.totals) > 0 }) {
+	if !s.Follows() && !slices.ContainsFunc(s.rules, func(r *rule) bool { return len(r.totals) > 0 }) {
 		return Result{State: state}
 	}
 	c := s.begin(state, &Step{Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, ofPast: true})
@@ -52,8 +52,11 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	}
 	p := c.state.Partial
 	for _, row := range part.Steps {
+		c.at(row)
+		for _, r := range s.following {
+			c.follow(r)
+		}
 		if a := totalsOf(c.state, row.Action); a.GetWhole() || a.GetFilling() != 0 {
-			c.at(row)
 			c.fill(a)
 			if !p.TooMany && slices.ContainsFunc(s.byAction[row.Action], use.checksRows) {
 				p.Steps = append(p.Steps, &statev1.PastRow{Action: row.Action, Data: row.Data, EventTime: row.EventTime})

@@ -16,8 +16,8 @@ import (
 type program struct {
 	// code is require or within. when is empty for a rule without that condition.
 	code, when []instruction
-	// totals has each distinct operand that depends on earlier steps.
-	totals []*typesv1.Instruction
+	// totals has each distinct operand that depends on the earlier steps with an action, and previous each distinct last.FIELD.
+	totals, previous []*typesv1.Instruction
 }
 
 type instruction struct {
@@ -25,14 +25,14 @@ type instruction struct {
 	// operands is how many values it takes from the stack.
 	operands int
 	values   []value // the literals
-	// total is the place of the operand in program.totals.
+	// total is the place of the operand in memory.values.
 	total int
 }
 
 // operandCounts has every operator; see typesv1.Instruction.
 var operandCounts = map[string]int{
 	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
-	"when": 2,
+	"when": 2, "abs": 1, "*": 2, "?:": 3,
 }
 
 // Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
@@ -54,6 +54,9 @@ func Unreadable(list ...*typesv1.Rule) string {
 // Level returns the feature level that a compiled rule needs.
 func Level(r *typesv1.Rule) uint32 {
 	level := uint32(feature.Rules)
+	if len(r.GetForEvery()) > 0 {
+		level = feature.ForEvery
+	}
 	for _, c := range r.GetProgram() {
 		level = max(level, feature.OfOperation(c.GetOp()))
 	}
@@ -77,9 +80,11 @@ func load(code []*typesv1.Instruction) (p program) {
 		case "when":
 			valid = valid && i == len(code)-1
 		case "count", "sum", "last", "last_time":
-			if in.total, valid = slices.IndexFunc(p.totals, func(t *typesv1.Instruction) bool { return proto.Equal(t, c) }), true; in.total < 0 {
-				in.total, p.totals = len(p.totals), append(p.totals, c)
-			}
+			p.totals, in.total = including(p.totals, c)
+			valid = true
+		case "previous":
+			p.previous, in.total = including(p.previous, c)
+			valid = true
 		}
 		for _, text := range c.GetLiterals() {
 			v, ok := parse(c.Type, text)
@@ -93,10 +98,23 @@ func load(code []*typesv1.Instruction) (p program) {
 	if depth != 1 {
 		return program{}
 	}
+	for i, in := range p.code {
+		if in.Op == "previous" {
+			p.code[i].total += len(p.totals)
+		}
+	}
 	if last := len(code) - 1; code[last].GetOp() == "when" {
 		p.when, p.code = p.code[:second], p.code[second:last]
 	}
 	return p
+}
+
+// including returns a list that has an operand, and its place there.
+func including(list []*typesv1.Instruction, operand *typesv1.Instruction) ([]*typesv1.Instruction, int) {
+	if i := slices.IndexFunc(list, func(t *typesv1.Instruction) bool { return proto.Equal(t, operand) }); i >= 0 {
+		return list, i
+	}
+	return append(list, operand), len(list)
 }
 
 // run returns the value of require or within for a step, given the totals of the steps before it.
@@ -118,8 +136,10 @@ func evaluate(code []instruction, st *Step, totals []value, known []string) valu
 			stack = append(stack, in.operand(st, totals))
 		case in.operands == 1:
 			stack[top] = in.unary(stack[top])
-		default:
+		case in.operands == 2:
 			stack[top-1], stack = combine(in.Op, stack[top-1], stack[top]), stack[:top]
+		default:
+			stack[top-2], stack = choose(stack[top-2], stack[top-1], stack[top]), stack[:top-1]
 		}
 	}
 	return stack[0]
@@ -138,6 +158,9 @@ func (in *instruction) operand(st *Step, totals []value) value {
 	case "state":
 		return st.stateValue()
 	}
+	if in.total >= len(totals) { // an existing row has no previous values
+		return value{unknown: &cause{reason: previousUnknown, field: in.Field}}
+	}
 	return totals[in.total]
 }
 
@@ -145,16 +168,29 @@ func (in *instruction) unary(v value) value {
 	switch {
 	case in.Op == "has" && (v.unknown == nil || v.unknown.reason == malformed):
 		return truth(true)
-	case in.Op == "has" && (v.absent() || v.unknown.reason == noStep):
+	case in.Op == "has" && (v.absent() || v.unknown.reason == noStep || v.unknown.reason == noPrevious):
 		return truth(false)
 	case v.unknown != nil:
 		return v.unbounded()
 	case in.Op == "!":
 		return truth(v == truth(false))
-	case in.Op == "neg":
+	case in.Op == "neg", in.Op == "abs" && v.n.hi < 0:
 		return value{n: v.n.negated()}
+	case in.Op == "abs":
+		return v
 	}
 	return truth(slices.Contains(in.values, v))
+}
+
+// choose is the operator ?:. It does not matter whether the other value is known.
+func choose(condition, a, b value) value {
+	switch condition {
+	case truth(true):
+		return a
+	case truth(false):
+		return b
+	}
+	return condition.unbounded()
 }
 
 func combine(op string, a, b value) value {
@@ -169,6 +205,8 @@ func combine(op string, a, b value) value {
 		return a.plus(b)
 	case "-":
 		return a.plus(value{n: b.n.negated()})
+	case "*":
+		return a.times(b)
 	case "==":
 		return truth(order == 0)
 	case "!=":

@@ -33,14 +33,21 @@ type Set struct {
 	// stays is empty unless the specification also has a transition timeout. Such a timeout need not count from the last step, so
 	// it is a deadline of the Set.
 	stays []*typesv1.Stay
+	// following has the rules that steps with any action concern. Without such a rule, the fields after it are empty.
+	following []*rule
+	// actions are those of the specification.
+	actions []string
+	// readers has the rules that read a field of their step, for each field whose previous value a rule reads.
+	readers map[string][]*rule
 }
 
 type rule struct {
 	*typesv1.Rule
 	program
 	index int
-	// perTypes has the type of each field of Per.
-	perTypes []typesv1.DataType
+	// keyFields has those of Per and then those of ForEvery, and keyTypes their types.
+	keyFields []string
+	keyTypes  []typesv1.DataType
 	// limit is nil unless the rule limits a sum.
 	limit *limit
 }
@@ -69,8 +76,12 @@ func New(s *typesv1.Specification) *Set {
 		r := &rule{Rule: m, program: load(m.GetProgram()), index: i}
 		r.limit = limitOf(r.code, m.Actions)
 		set.rules = append(set.rules, r)
-		for _, field := range m.Per {
-			r.perTypes = append(r.perTypes, set.types[field])
+		r.keyFields = slices.Concat(m.Per, m.ForEvery)
+		for _, field := range r.keyFields {
+			r.keyTypes = append(r.keyTypes, set.types[field])
+		}
+		if r.follows() {
+			set.following = append(set.following, r)
 		}
 		var counted []string
 		for _, t := range r.totals {
@@ -79,6 +90,9 @@ func New(s *typesv1.Specification) *Set {
 		for _, action := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Actions, m.Expect, counted)))) {
 			set.byAction[action] = append(set.byAction[action], use{r, slices.Contains(m.Actions, action), slices.Contains(m.Expect, action), slices.Contains(counted, action)})
 		}
+	}
+	if set.Follows() {
+		set.actions, set.readers = actionsOf(s), readersOf(set.rules)
 	}
 	return set
 }
@@ -106,7 +120,9 @@ func (s *Set) Unknown() *statev1.RuleState {
 	if len(s.rules) == 0 {
 		return nil
 	}
-	return &statev1.RuleState{Incomplete: 1<<len(s.rules) - 1}
+	state := &statev1.RuleState{Incomplete: 1<<len(s.rules) - 1}
+	s.forget(state)
+	return state
 }
 
 // Step is a step as rules see it. Times are Unix nanoseconds.
@@ -146,7 +162,11 @@ type Step struct {
 	// Alongside, if not nil, returns the earlier steps of the same transaction that may as well have come after this one.
 	Alongside func() []Step
 	// Lacks is nil unless the instance lacks a step.
-	Lacks Lacks
+	Lacks *Lacks
+	// Unplaced is set for a step that may have happened before the steps that it follows here.
+	Unplaced bool
+	// Unsure is set if the next step may have found other values in the fields of Data.
+	Unsure bool
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
 }
@@ -245,16 +265,16 @@ func Clone(state *statev1.RuleState) *statev1.RuleState {
 
 // Concerns reports whether Check may do anything for a step with this action and target.
 func (s *Set) Concerns(state *statev1.RuleState, action, to string) bool {
-	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock() || s.KeepsIdle()
+	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock() || s.KeepsIdle() || s.Follows()
 }
 
 // KeepsIdle reports whether the Set keeps the transition timeout of every instance, and so needs Step.Idle.
 func (s *Set) KeepsIdle() bool { return len(s.stays) > 0 }
 
-// Remembers reports whether a step with one of some actions may change a total or a deadline.
+// Remembers reports whether a step with one of some actions may change what rules remember.
 func (s *Set) Remembers(actions []string) bool {
 	return slices.ContainsFunc(actions, func(action string) bool {
-		return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.counts || len(u.Expect) > 0 })
+		return s.Follows() || slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.counts || len(u.Expect) > 0 })
 	})
 }
 
@@ -274,6 +294,9 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 			c.uncheck(u.rule, why)
 		}
 	}
+	for _, r := range s.following {
+		c.follow(r)
+	}
 	c.meetAlongside()
 	if c.timeState(); !st.Sourced || c.state.EventClock {
 		c.expire(c.clock(c.state.EventClock))
@@ -290,6 +313,9 @@ func (c *check) uncheck(r *rule, why *cause) {
 
 // apply applies one rule. It returns why the rule is unchecked, or nil.
 func (c *check) apply(u use) *cause {
+	if u.triggers && len(u.ForEvery) > 0 {
+		return c.applyEvery(u)
+	}
 	c.outliveDoubt(u)
 	key, why := c.key(u.rule)
 	if why != nil {
@@ -314,7 +340,7 @@ func (c *check) apply(u use) *cause {
 	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
 	found := len(c.findings)
 	if u.triggers {
-		why = c.trigger(u.rule, key, c.readable(u.rule, totals))
+		why = c.trigger(u.rule, key, c.memoryOf(u.rule, key, totals))
 	}
 	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
 		return &cause{reason: overLimit}
@@ -323,43 +349,55 @@ func (c *check) apply(u use) *cause {
 }
 
 // trigger checks a step with an action of a rule, or opens its deadline. It returns why it cannot, or nil.
-func (c *check) trigger(r *rule, key string, totals []value) *cause {
-	switch selected := r.selects(c.Step, totals); {
+func (c *check) trigger(r *rule, key string, m memory) *cause {
+	switch selected := r.selects(c.Step, m.values); {
 	case selected == truth(false):
 		return nil
 	case selected.unknown != nil:
 		return selected.unknown
-	case len(r.Expect) > 0:
-		return c.open(r.index, key, r.run(c.Step, totals))
+	case len(r.Expect) == 0:
+		return c.require(r, key, m)
+	case m.unsure != nil:
+		return m.unsure
 	}
-	return c.require(r, key, totals)
+	return c.open(r.index, key, r.run(c.Step, m.values))
 }
 
-func (c *check) require(r *rule, key string, totals []value) *cause {
-	v := r.run(c.Step, totals)
+func (c *check) require(r *rule, key string, m memory) *cause {
+	v := r.run(c.Step, m.values)
 	if c.Lacks != nil && v.unknown == nil {
-		v = c.despiteMissing(r, totals, v)
+		v = c.despiteMissing(r, m, v)
 	}
-	c.weigh(r, totals)
+	v = m.heed(v)
+	c.weigh(r, m.values)
 	switch v {
 	case truth(true):
 		c.passed |= r.bit()
 	case truth(false):
-		c.state.Broken |= r.bit()
-		f := c.find(Broken, r)
-		f.Key, f.Values = shortKey(key), r.operands(c.Step, totals)
+		c.findBroken(r, key, m)
 	}
 	return v.unknown
 }
 
-// key returns the values of the fields of per, as a list of texts.
-func (c *check) key(r *rule) (string, *cause) {
-	if len(r.Per) == 0 {
+// findBroken adds the finding that the step breaks a rule.
+func (c *check) findBroken(r *rule, key string, m memory) *typesv1.Finding {
+	c.state.Broken |= r.bit()
+	f := c.find(Broken, r)
+	f.Key, f.Values, f.FieldSeq = shortKey(key), r.operands(c.Step, m.values), m.since
+	return f
+}
+
+// key returns the values of the fields of per and for_every, as a list of texts.
+func (c *check) key(r *rule) (string, *cause) { return c.keyOf(r, r.keyFields) }
+
+// keyOf is key for the first of those fields.
+func (c *check) keyOf(r *rule, fields []string) (string, *cause) {
+	if len(fields) == 0 {
 		return "", nil
 	}
 	key := make([]byte, 0, 64)
-	for i, field := range r.Per {
-		t := r.perTypes[i]
+	for i, field := range fields {
+		t := r.keyTypes[i]
 		v := c.data(field, t)
 		if v.absent() && !c.meta(field, t).absent() {
 			v = c.meta(field, t)

@@ -69,6 +69,11 @@ func findEntry(totals []byte, rule int, key string) (e entry) {
 	return e
 }
 
+// fits reports whether a list is within its limits if next takes the place of the entry.
+func (e entry) fits(list []byte, key string, next []byte) bool {
+	return len(list)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
+}
+
 // totals appends the totals of an entry to list. known is false if they lack earlier steps.
 func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 	var lost *cause
@@ -136,7 +141,7 @@ func appendEntry[T string | []byte](b []byte, rule int, key T, values []byte) []
 // store replaces an entry. It returns false if there is no room, and the rule has no totals for the key from then on.
 func (c *check) store(r *rule, key string, e entry, values []byte) bool {
 	next := appendEntry(make([]byte, 0, 160), r.index, key, values)
-	fits := len(c.state.Totals)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
+	fits := e.fits(c.state.Totals, key, next)
 	if !fits {
 		c.state.Full |= r.bit()
 		next = nil

@@ -59,6 +59,14 @@ func (v value) plus(w value) value {
 	return value{unknown: &cause{reason: overflow}}
 }
 
+// times multiplies two known values, of which one at least is a decimal.
+func (v value) times(w value) value {
+	if product, exact := v.n.timesDecimal(w.n); exact {
+		return value{n: product}
+	}
+	return value{unknown: &cause{reason: overflow}}
+}
+
 // Valid reports whether a text has the form of a type.
 func Valid(t typesv1.DataType, text string) bool {
 	_, ok := parse(t, text)

@@ -161,11 +161,28 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 			return err
 		}
 	}
+	if err := c.playStepless(ctx); err != nil {
+		return err
+	}
 	if c.recorded == len(c.Steps) {
 		return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded))
 	}
 	for c.recorded < len(c.Steps) {
 		if err := c.playChunk(ctx); err != nil {
+			return err
+		}
+		if err := c.playStepless(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// playStepless sends the events before the next step that are no steps. The cluster refuses them if an earlier replay has gone further.
+func (c *caseRun) playStepless(ctx context.Context) error {
+	for _, e := range c.replayer.reading.Stepless(&c.Plan, c.recorded) {
+		_, err := c.replayer.send(ctx, &spexv1.TransitionRequest{Id: c.ID, ToState: e.State, ExpectedSeq: c.Seq(c.recorded), Data: e.Data.Map()})
+		if failed(err) && !errors.Is(err, client.ErrSequenceMismatch) {
 			return err
 		}
 	}
@@ -229,9 +246,12 @@ func (c *caseRun) request(i int) *spexv1.TransitionRequest {
 // playChunk records the next steps of the case. It returns the error of the first one that was not
 // recorded.
 func (c *caseRun) playChunk(ctx context.Context) error {
-	steps := make([]*spexv1.TransitionRequest, min(replayBatch, len(c.Steps)-c.recorded))
-	for i := range steps {
-		steps[i] = c.request(c.recorded + i)
+	steps := []*spexv1.TransitionRequest{c.request(c.recorded)}
+	for i := c.recorded + 1; i < min(c.recorded+replayBatch, len(c.Steps)); i++ {
+		if len(c.replayer.reading.Stepless(&c.Plan, i)) > 0 {
+			break
+		}
+		steps = append(steps, c.request(i))
 	}
 	results, batchErr := c.replayer.client.TransitionBatch(ctx, steps)
 	for i, result := range results {

@@ -30,6 +30,7 @@ type specRuleJSON struct {
 	Description string   `json:"description,omitempty"` // absent without one
 	Actions     []string `json:"actions"`               // the steps that it checks, or that open its deadline
 	Per         []string `json:"per,omitempty"`         // the fields of its key; absent without any
+	ForEvery    []string `json:"for_every,omitempty"`   // the fields for whose every value it is checked; absent without any
 	When        string   `json:"when,omitempty"`        // which of these steps it applies to; absent for all
 	Require     string   `json:"require,omitempty"`     // the condition; absent for a deadline
 	Expect      []string `json:"expect,omitempty"`      // the actions that close the deadline; absent for a condition
@@ -48,7 +49,10 @@ func specRulesToJSON(m *typesv1.Specification) specRulesJSON {
 			return dataFieldJSON{Name: f.Name, Type: view.EnumName(f.Type.String(), "DATA_TYPE_")}
 		}),
 		Rules: cli.MapSlice(m.GetRules(), func(r *typesv1.Rule) specRuleJSON {
-			return specRuleJSON{Name: r.Name, Description: r.Description, Actions: r.Actions, Per: r.Per, When: r.When, Require: r.Require, Expect: r.Expect, Within: r.Within}
+			return specRuleJSON{
+				Name: r.Name, Description: r.Description, Actions: r.Actions, Per: r.Per, ForEvery: r.ForEvery,
+				When: r.When, Require: r.Require, Expect: r.Expect, Within: r.Within,
+			}
 		}),
 		Timeouts: cli.MapSlice(m.GetTimeouts(), func(t *typesv1.StateTimeout) stateTimeoutJSON {
 			return stateTimeoutJSON{State: t.State, Timeout: durationJSON(t.Timeout.AsDuration())}

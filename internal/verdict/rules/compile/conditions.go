@@ -14,7 +14,7 @@ func Conditions(expression string) (list []string) {
 	depth, begin := 0, 0
 	for i, c := range bare {
 		switch {
-		case c == '/', c == '|' && depth == 0: // a comment may hide anything, and || binds less than &&
+		case c == '/', (c == '|' || c == '?') && depth == 0: // a comment may hide anything, and || and ?: bind less than &&
 			return []string{expression}
 		case c == '(':
 			depth++

@@ -37,6 +37,9 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 	if !known {
 		return nil, c.fail(c.insteadOfName(path[0]), "has the unknown name %.60q", path[0])
 	}
+	if path[0] == "last" && len(path) == 2 {
+		return c.previous(path[1], e)
+	}
 	in := &typesv1.Instruction{Op: path[0]}
 	if len(path) > 1 && strings.Contains(form, "ACTION") {
 		if in.Action = path[1]; in.Action != spec.Initialisation && !slices.Contains(c.actions, in.Action) {
@@ -61,6 +64,21 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 		return in, c.checkField(in, e)
 	}
 	return in, nil
+}
+
+// previous returns the instruction for last.FIELD.
+func (c *compiler) previous(field string, e ast.Expr) (*typesv1.Instruction, error) {
+	in := &typesv1.Instruction{Op: "previous", Field: field, Type: c.fields[field]}
+	switch {
+	case in.Type != 0:
+	case field == "time":
+		return nil, c.fail("write last.ACTION.time", "cannot use %s", c.show(e))
+	case field == spec.Initialisation || slices.Contains(c.actions, field):
+		return nil, c.fail("write "+forms["last"], "cannot use %s", c.show(e))
+	case c.brackets(field, c.actions) != "":
+		return nil, c.fail(c.brackets(field, c.actions), "has the unknown action %.60q", field)
+	}
+	return in, c.checkField(in, e)
 }
 
 func (c *compiler) checkField(in *typesv1.Instruction, e ast.Expr) error {

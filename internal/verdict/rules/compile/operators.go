@@ -18,7 +18,7 @@ const (
 	duration = typesv1.DataType_DATA_TYPE_DURATION
 	boolean  = typesv1.DataType_DATA_TYPE_BOOL
 
-	languageHint = "rules have + -, comparisons, && || !, in [...], has(), duration() and timestamp()"
+	languageHint = "rules have + - *, comparisons, && || !, ? :, in [...], has(), math.abs(), duration() and timestamp()"
 	durationHint = `write a duration like duration("5m")`
 	timeHint     = `write a time like timestamp("2026-03-14T09:00:00Z")`
 )
@@ -47,12 +47,24 @@ func (c *compiler) expression(e ast.Expr) (dataType, error) {
 		return c.unary("neg", sign, args[0], number, duration)
 	case operators.LogicalAnd, operators.LogicalOr:
 		return boolean, c.logical(sign, args)
-	case operators.Add, operators.Subtract, operators.Equals, operators.NotEquals, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
+	case operators.Add, operators.Subtract, operators.Multiply:
 		return c.binary(sign, args[0], args[1])
-	case operators.Multiply, operators.Divide, operators.Modulo:
+	case operators.Equals, operators.NotEquals, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
+		return c.binary(sign, args[0], args[1])
+	case operators.Divide:
+		return 0, c.fail("write a / 100 as a * 0.01, or a / b == c as a == c * b", "uses /, which rules do not have")
+	case operators.Modulo:
 		return 0, c.fail("let the program send the result as a field", "uses %s, which rules do not have", sign)
 	case operators.Conditional:
-		return 0, c.fail("write 'if a then b' as !a || b", "uses ?:, which rules do not have")
+		return c.conditional(args[0], args[1], args[2])
+	case "abs":
+		return c.abs(e.AsCall())
+	case "round", "floor", "ceil", "trunc":
+		return 0, c.fail("allow for rounding with math.abs(a - b) <= 0.005", "calls the unknown function %q", name)
+	case "min", "max", "least", "greatest":
+		return 0, c.fail("write the lesser of two values as (a < b ? a : b)", "calls the unknown function %q", name)
+	case "all", "exists":
+		return 0, c.fail("to check each key, name its field under for_every", "calls the unknown function %q", name)
 	}
 	if form, ok := forms[name]; ok {
 		return 0, c.fail("write "+form, "calls %s, which is not a function", name)
@@ -87,10 +99,40 @@ func (c *compiler) logical(op string, args []ast.Expr) error {
 	return nil
 }
 
-// arithmetic has the type of each sum and difference.
+// conditional emits condition ? a : b. Both values are evaluated, since programs have no jumps.
+func (c *compiler) conditional(condition, a, b ast.Expr) (dataType, error) {
+	if _, err := c.typed("?", condition, boolean); err != nil {
+		return 0, err
+	}
+	first, err := c.expression(a)
+	if err != nil {
+		return 0, err
+	}
+	second, err := c.expression(b)
+	if err != nil {
+		return 0, err
+	}
+	if first != second {
+		return 0, c.fail("give both the same type; ?: binds last, so write x == (c ? a : b) with brackets",
+			"chooses between %s, %s, and %s, %s", c.show(a), typeNames[first], c.show(b), typeNames[second])
+	}
+	c.emit(&typesv1.Instruction{Op: "?:"})
+	return first, nil
+}
+
+// abs emits math.abs(x), which may leave out its first word.
+func (c *compiler) abs(call ast.CallExpr) (dataType, error) {
+	if len(call.Args()) != 1 || call.IsMemberFunction() && call.Target().AsIdent() != "math" {
+		return 0, c.fail("write math.abs(a - b)", "applies abs to something else than one value")
+	}
+	return c.unary("abs", "math.abs", call.Args()[0], number, duration)
+}
+
+// arithmetic has the type of each sum, difference and product.
 var arithmetic = map[string]map[[2]dataType]dataType{
 	"+": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {duration, instant}: instant},
 	"-": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {instant, instant}: duration},
+	"*": {{number, number}: number, {duration, number}: duration, {number, duration}: duration},
 }
 
 func (c *compiler) binary(op string, left, right ast.Expr) (dataType, error) {
@@ -122,6 +164,8 @@ func (c *compiler) mixed(op string, left, right ast.Expr, a, b dataType) error {
 	switch {
 	case a == boolean && (op[0] == '<' || op[0] == '>'):
 		hint = "write a < b < c as a < b && b < c"
+	case op == "*":
+		hint = "multiply a number or a duration by a number"
 	case a == b || left.Kind() != ast.LiteralKind && right.Kind() != ast.LiteralKind:
 	case wanted == duration || wanted == instant && arithmetic[op] != nil:
 		hint = durationHint
@@ -141,12 +185,12 @@ func (c *compiler) has(call ast.CallExpr) error {
 			return err
 		}
 		switch c.code[len(c.code)-1].Op {
-		case "data", "meta", "last", "last_time":
+		case "data", "meta", "last", "last_time", "previous":
 			c.emit(&typesv1.Instruction{Op: "has"})
 			return nil
 		}
 	}
-	return c.fail("write has(data.FIELD), has(meta.FIELD) or has(last.ACTION.FIELD)", "applies has to something else than one field")
+	return c.fail("write has(data.FIELD), has(meta.FIELD), has(last.FIELD) or has(last.ACTION.FIELD)", "applies has to something else than one field")
 }
 
 func (c *compiler) in(e, list ast.Expr) error {

@@ -3178,7 +3178,9 @@ type RuleState struct {
 	// The last step with an impossible time, or 0. From feature level 10 on.
 	ImpossibleSeq uint64 `protobuf:"varint,43,opt,name=impossible_seq,json=impossibleSeq,proto3" json:"impossible_seq,omitempty"`
 	// At most one for each rule. From feature level 10 on.
-	Doubts        []*DeadlineDoubt `protobuf:"bytes,44,rep,name=doubts,proto3" json:"doubts,omitempty"`
+	Doubts []*DeadlineDoubt `protobuf:"bytes,44,rep,name=doubts,proto3" json:"doubts,omitempty"`
+	// Unset unless a rule reads a previous value, or has for_every. From feature level 11 on.
+	Recall        *Recall `protobuf:"bytes,45,opt,name=recall,proto3" json:"recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3304,6 +3306,59 @@ func (x *RuleState) GetDoubts() []*DeadlineDoubt {
 	return nil
 }
 
+func (x *RuleState) GetRecall() *Recall {
+	if x != nil {
+		return x.Recall
+	}
+	return nil
+}
+
+// Recall is what rules remember of steps with any action: previous values, and the keys of for_every.
+type Recall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As package rules encodes them.
+	Entries       []byte `protobuf:"bytes,1,opt,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recall) Reset() {
+	*x = Recall{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recall) ProtoMessage() {}
+
+func (x *Recall) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recall.ProtoReflect.Descriptor instead.
+func (*Recall) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Recall) GetEntries() []byte {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 // DeadlineDoubt says that steps which nobody has seen may have opened or met deadlines of a rule. A later past may tell.
 type DeadlineDoubt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3326,7 +3381,7 @@ type DeadlineDoubt struct {
 
 func (x *DeadlineDoubt) Reset() {
 	*x = DeadlineDoubt{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3338,7 +3393,7 @@ func (x *DeadlineDoubt) String() string {
 func (*DeadlineDoubt) ProtoMessage() {}
 
 func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3351,7 +3406,7 @@ func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlineDoubt.ProtoReflect.Descriptor instead.
 func (*DeadlineDoubt) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeadlineDoubt) GetRule() uint32 {
@@ -3419,7 +3474,7 @@ type PartialTotals struct {
 
 func (x *PartialTotals) Reset() {
 	*x = PartialTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3431,7 +3486,7 @@ func (x *PartialTotals) String() string {
 func (*PartialTotals) ProtoMessage() {}
 
 func (x *PartialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3444,7 +3499,7 @@ func (x *PartialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
 func (*PartialTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PartialTotals) GetActions() []*ActionTotals {
@@ -3490,7 +3545,7 @@ type ActionTotals struct {
 
 func (x *ActionTotals) Reset() {
 	*x = ActionTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3502,7 +3557,7 @@ func (x *ActionTotals) String() string {
 func (*ActionTotals) ProtoMessage() {}
 
 func (x *ActionTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3515,7 +3570,7 @@ func (x *ActionTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
 func (*ActionTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ActionTotals) GetAction() string {
@@ -3580,7 +3635,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3647,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,7 +3660,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -3726,7 +3781,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3793,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3806,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -3801,7 +3856,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3813,7 +3868,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3826,7 +3881,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -3899,7 +3954,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3966,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +3979,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -4020,7 +4075,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4087,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4100,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -4197,7 +4252,7 @@ type RareEvidence struct {
 
 func (x *RareEvidence) Reset() {
 	*x = RareEvidence{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4264,7 @@ func (x *RareEvidence) String() string {
 func (*RareEvidence) ProtoMessage() {}
 
 func (x *RareEvidence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4277,7 @@ func (x *RareEvidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RareEvidence.ProtoReflect.Descriptor instead.
 func (*RareEvidence) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RareEvidence) GetCommitTime() int64 {
@@ -4361,7 +4416,7 @@ type OrderRecord struct {
 
 func (x *OrderRecord) Reset() {
 	*x = OrderRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4373,7 +4428,7 @@ func (x *OrderRecord) String() string {
 func (*OrderRecord) ProtoMessage() {}
 
 func (x *OrderRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4386,7 +4441,7 @@ func (x *OrderRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
 func (*OrderRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OrderRecord) GetBehind() uint64 {
@@ -4448,7 +4503,7 @@ type MissingStep struct {
 
 func (x *MissingStep) Reset() {
 	*x = MissingStep{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4460,7 +4515,7 @@ func (x *MissingStep) String() string {
 func (*MissingStep) ProtoMessage() {}
 
 func (x *MissingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4473,7 +4528,7 @@ func (x *MissingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
 func (*MissingStep) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MissingStep) GetActions() []string {
@@ -4577,7 +4632,7 @@ type Possibilities struct {
 
 func (x *Possibilities) Reset() {
 	*x = Possibilities{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4589,7 +4644,7 @@ func (x *Possibilities) String() string {
 func (*Possibilities) ProtoMessage() {}
 
 func (x *Possibilities) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4602,7 +4657,7 @@ func (x *Possibilities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Possibilities.ProtoReflect.Descriptor instead.
 func (*Possibilities) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Possibilities) GetStates() []string {
@@ -4656,7 +4711,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4668,7 +4723,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4681,7 +4736,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -4777,7 +4832,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4789,7 +4844,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4802,7 +4857,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -4834,7 +4889,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +4901,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +4914,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -4955,7 +5010,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +5022,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5035,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -5011,7 +5066,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5078,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5091,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -5113,7 +5168,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5125,7 +5180,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5138,7 +5193,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -5169,7 +5224,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5181,7 +5236,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5249,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -5268,7 +5323,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5280,7 +5335,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5293,7 +5348,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -5467,7 +5522,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5479,7 +5534,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5492,7 +5547,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -5561,7 +5616,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5573,7 +5628,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5586,7 +5641,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -5704,7 +5759,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5716,7 +5771,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5729,7 +5784,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -5807,7 +5862,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5874,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5887,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -5930,7 +5985,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5942,7 +5997,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5955,7 +6010,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -5984,7 +6039,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5996,7 +6051,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6009,7 +6064,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -6038,7 +6093,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6050,7 +6105,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6063,7 +6118,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -6092,7 +6147,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6159,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6172,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -6446,7 +6501,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xca\x03\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xf9\x03\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -6463,7 +6518,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bidle_due\x18) \x01(\x03R\aidleDue\x126\n" +
 	"\apartial\x18* \x01(\v2\x1c.spex.state.v1.PartialTotalsR\apartial\x12%\n" +
 	"\x0eimpossible_seq\x18+ \x01(\x04R\rimpossibleSeq\x124\n" +
-	"\x06doubts\x18, \x03(\v2\x1c.spex.state.v1.DeadlineDoubtR\x06doubts\"\xda\x01\n" +
+	"\x06doubts\x18, \x03(\v2\x1c.spex.state.v1.DeadlineDoubtR\x06doubts\x12-\n" +
+	"\x06recall\x18- \x01(\v2\x15.spex.state.v1.RecallR\x06recall\"\"\n" +
+	"\x06Recall\x12\x18\n" +
+	"\aentries\x18\x01 \x01(\fR\aentries\"\xda\x01\n" +
 	"\rDeadlineDoubt\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\rR\x04rule\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
@@ -6763,7 +6821,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -6790,78 +6848,79 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*SourceRecord)(nil),        // 22: spex.state.v1.SourceRecord
 	(*EarlierVersion)(nil),      // 23: spex.state.v1.EarlierVersion
 	(*RuleState)(nil),           // 24: spex.state.v1.RuleState
-	(*DeadlineDoubt)(nil),       // 25: spex.state.v1.DeadlineDoubt
-	(*PartialTotals)(nil),       // 26: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),        // 27: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),        // 28: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),    // 29: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),      // 30: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 31: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 32: spex.state.v1.StepRecord
-	(*RareEvidence)(nil),        // 33: spex.state.v1.RareEvidence
-	(*OrderRecord)(nil),         // 34: spex.state.v1.OrderRecord
-	(*MissingStep)(nil),         // 35: spex.state.v1.MissingStep
-	(*Possibilities)(nil),       // 36: spex.state.v1.Possibilities
-	(*SavedState)(nil),          // 37: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),       // 38: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 39: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 40: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 41: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 42: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 43: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 44: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 45: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 46: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 47: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 48: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 49: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 50: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 51: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 52: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 53: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 54: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 55: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 56: spex.state.v1.Token
-	(*Change)(nil),              // 57: spex.state.v1.Change
-	(*Note)(nil),                // 58: spex.state.v1.Note
-	(*Decision)(nil),            // 59: spex.state.v1.Decision
-	(*Watermark)(nil),           // 60: spex.state.v1.Watermark
-	(*SourceMemo)(nil),          // 61: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),             // 62: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 63: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 64: spex.types.v1.Transition
-	(*RunCount)(nil),            // 65: spex.state.v1.RunCount
-	(*Restore)(nil),             // 66: spex.state.v1.Restore
-	(*Split)(nil),               // 67: spex.state.v1.Split
-	(*SlotRange)(nil),           // 68: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 69: spex.state.v1.Settings
-	(*Backup)(nil),              // 70: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 71: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 72: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 73: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 74: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 75: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 76: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 77: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 78: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 79: spex.types.v1.Consequences
-	(*Key)(nil),                 // 80: spex.state.v1.Key
-	(*ReleaseRecord)(nil),       // 81: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),         // 82: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 83: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 84: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),          // 85: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),          // 86: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 87: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 88: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 89: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 90: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 91: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 92: spex.types.v1.Effect
-	(*Step)(nil),                // 93: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 94: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 95: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 96: spex.state.v1.Erasure
+	(*Recall)(nil),              // 25: spex.state.v1.Recall
+	(*DeadlineDoubt)(nil),       // 26: spex.state.v1.DeadlineDoubt
+	(*PartialTotals)(nil),       // 27: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),        // 28: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),        // 29: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),    // 30: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),      // 31: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 32: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 33: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),        // 34: spex.state.v1.RareEvidence
+	(*OrderRecord)(nil),         // 35: spex.state.v1.OrderRecord
+	(*MissingStep)(nil),         // 36: spex.state.v1.MissingStep
+	(*Possibilities)(nil),       // 37: spex.state.v1.Possibilities
+	(*SavedState)(nil),          // 38: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),       // 39: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 40: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 41: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 42: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 43: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 44: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 45: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 46: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 47: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 48: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 49: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 50: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 51: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 52: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 53: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 54: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 55: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 56: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 57: spex.state.v1.Token
+	(*Change)(nil),              // 58: spex.state.v1.Change
+	(*Note)(nil),                // 59: spex.state.v1.Note
+	(*Decision)(nil),            // 60: spex.state.v1.Decision
+	(*Watermark)(nil),           // 61: spex.state.v1.Watermark
+	(*SourceMemo)(nil),          // 62: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),             // 63: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 64: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 65: spex.types.v1.Transition
+	(*RunCount)(nil),            // 66: spex.state.v1.RunCount
+	(*Restore)(nil),             // 67: spex.state.v1.Restore
+	(*Split)(nil),               // 68: spex.state.v1.Split
+	(*SlotRange)(nil),           // 69: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 70: spex.state.v1.Settings
+	(*Backup)(nil),              // 71: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 72: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 73: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 74: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 75: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 76: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 77: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 78: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 79: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 80: spex.types.v1.Consequences
+	(*Key)(nil),                 // 81: spex.state.v1.Key
+	(*ReleaseRecord)(nil),       // 82: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),         // 83: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 84: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 85: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),          // 86: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),          // 87: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 88: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 89: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 90: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 91: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 92: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 93: spex.types.v1.Effect
+	(*Step)(nil),                // 94: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 95: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 96: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 97: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -6871,149 +6930,150 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	38,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	40,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	41,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	53,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	44,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	54,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	55,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	45,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	46,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	47,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	48,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	49,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	39,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	41,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	42,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	54,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	45,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	55,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	56,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	46,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	47,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	48,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	49,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	50,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	42,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	56,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	57,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	58,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	51,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	52,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	43,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	57,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	58,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	59,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	52,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	53,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	59,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	60,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	61,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	60,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	61,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	62,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	62,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	63,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	64,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	44,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	44,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	65,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	66,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	67,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	67,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	67,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	68,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	69,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	66,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	70,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	67,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	67,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	62,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	72,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	73,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	63,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	64,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	65,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	45,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	45,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	66,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	67,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	68,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	68,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	68,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	69,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	70,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	67,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	71,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	68,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	68,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	63,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	73,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	74,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	74,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	75,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	75,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	64,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	76,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	77,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	77,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	78,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	31,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	79,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	76,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	65,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	77,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	78,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	78,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	79,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	32,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	80,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	77,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	78,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
 	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	64,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	80,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	62,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	65,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	81,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	63,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	31,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	30,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	32,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	31,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
 	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
 	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
 	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
 	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	34,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	35,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
 	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	35,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	36,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
 	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
 	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	81,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	82,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	82,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	83,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
 	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	31,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	64,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	83,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	28,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	26,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	25,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	28,  // 91: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	27,  // 92: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	84,  // 93: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	29,  // 94: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	85,  // 95: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	64,  // 96: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	86,  // 97: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	87,  // 98: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	64,  // 99: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	76,  // 100: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	88,  // 101: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	89,  // 102: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	90,  // 103: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	91,  // 104: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	33,  // 105: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	64,  // 106: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	37,  // 107: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	36,  // 108: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	24,  // 109: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	31,  // 110: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	36,  // 111: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	32,  // 112: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	76,  // 113: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	92,  // 114: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	39,  // 115: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	77,  // 116: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	62,  // 117: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	64,  // 118: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	31,  // 119: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	80,  // 120: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	43,  // 121: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	93,  // 122: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	62,  // 123: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 124: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	64,  // 125: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	88,  // 126: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	63,  // 127: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	72,  // 128: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	31,  // 129: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	78,  // 130: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	89,  // 131: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	30,  // 132: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	90,  // 133: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	62,  // 134: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 135: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	62,  // 136: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 137: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	64,  // 138: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	94,  // 139: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	64,  // 140: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	95,  // 141: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 142: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	62,  // 143: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 144: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	145, // [145:145] is the sub-list for method output_type
-	145, // [145:145] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	32,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	65,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	84,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	29,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	27,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	26,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	25,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	29,  // 92: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	28,  // 93: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	85,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	30,  // 95: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	86,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	65,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	87,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	88,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	65,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	77,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	89,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	90,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	91,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	92,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	34,  // 106: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	65,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	38,  // 108: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	37,  // 109: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	24,  // 110: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	32,  // 111: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	37,  // 112: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	33,  // 113: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	77,  // 114: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	93,  // 115: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	40,  // 116: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	78,  // 117: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	63,  // 118: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	65,  // 119: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	32,  // 120: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	81,  // 121: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	44,  // 122: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	94,  // 123: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	63,  // 124: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 125: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	65,  // 126: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	89,  // 127: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	64,  // 128: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	73,  // 129: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	32,  // 130: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	79,  // 131: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	90,  // 132: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	31,  // 133: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	91,  // 134: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	63,  // 135: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 136: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	63,  // 137: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	73,  // 138: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	65,  // 139: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	95,  // 140: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	65,  // 141: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	96,  // 142: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 143: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	63,  // 144: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 145: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	146, // [146:146] is the sub-list for method output_type
+	146, // [146:146] is the sub-list for method input_type
+	146, // [146:146] is the sub-list for extension type_name
+	146, // [146:146] is the sub-list for extension extendee
+	0,   // [0:146] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7056,14 +7116,14 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
 	}
-	file_spex_state_v1_snapshot_proto_msgTypes[34].OneofWrappers = []any{}
+	file_spex_state_v1_snapshot_proto_msgTypes[35].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -571,6 +571,10 @@ const (
 	// The instance lacks a step that could decide. Without a rule, the finding is about a timeout if it has a key, and else about the
 	// transition of its step. text has the reason of spex.v1.MissingStep.
 	UncheckedReason_UNCHECKED_REASON_MISSING_STEP UncheckedReason = 12
+	// The rule reads the previous value of a field, and no earlier step has the field.
+	UncheckedReason_UNCHECKED_REASON_NO_PREVIOUS UncheckedReason = 13
+	// The rule reads the previous value of a field, and a step may have changed that value unnoticed. field_seq is that step, or 0.
+	UncheckedReason_UNCHECKED_REASON_PREVIOUS_UNKNOWN UncheckedReason = 14
 )
 
 // Enum value maps for UncheckedReason.
@@ -589,21 +593,25 @@ var (
 		10: "UNCHECKED_REASON_PAST_TIME",
 		11: "UNCHECKED_REASON_PAST_STATE",
 		12: "UNCHECKED_REASON_MISSING_STEP",
+		13: "UNCHECKED_REASON_NO_PREVIOUS",
+		14: "UNCHECKED_REASON_PREVIOUS_UNKNOWN",
 	}
 	UncheckedReason_value = map[string]int32{
-		"UNCHECKED_REASON_UNSPECIFIED":     0,
-		"UNCHECKED_REASON_MISSING":         1,
-		"UNCHECKED_REASON_MALFORMED":       2,
-		"UNCHECKED_REASON_OVERFLOW":        3,
-		"UNCHECKED_REASON_NO_STEP":         4,
-		"UNCHECKED_REASON_NO_TOTALS":       5,
-		"UNCHECKED_REASON_LIMIT":           6,
-		"UNCHECKED_REASON_AMBIGUOUS":       7,
-		"UNCHECKED_REASON_UNSEEN":          8,
-		"UNCHECKED_REASON_IMPOSSIBLE_TIME": 9,
-		"UNCHECKED_REASON_PAST_TIME":       10,
-		"UNCHECKED_REASON_PAST_STATE":      11,
-		"UNCHECKED_REASON_MISSING_STEP":    12,
+		"UNCHECKED_REASON_UNSPECIFIED":      0,
+		"UNCHECKED_REASON_MISSING":          1,
+		"UNCHECKED_REASON_MALFORMED":        2,
+		"UNCHECKED_REASON_OVERFLOW":         3,
+		"UNCHECKED_REASON_NO_STEP":          4,
+		"UNCHECKED_REASON_NO_TOTALS":        5,
+		"UNCHECKED_REASON_LIMIT":            6,
+		"UNCHECKED_REASON_AMBIGUOUS":        7,
+		"UNCHECKED_REASON_UNSEEN":           8,
+		"UNCHECKED_REASON_IMPOSSIBLE_TIME":  9,
+		"UNCHECKED_REASON_PAST_TIME":        10,
+		"UNCHECKED_REASON_PAST_STATE":       11,
+		"UNCHECKED_REASON_MISSING_STEP":     12,
+		"UNCHECKED_REASON_NO_PREVIOUS":      13,
+		"UNCHECKED_REASON_PREVIOUS_UNKNOWN": 14,
 	}
 )
 
@@ -2059,7 +2067,10 @@ type Rule struct {
 	// The expressions in postfix order. The server sets it, and ignores what a client sends.
 	Program []*Instruction `protobuf:"bytes,8,rep,name=program,proto3" json:"program,omitempty"`
 	// A condition. A step for which it is false is not checked by require, and opens no deadline. It needs feature level 9.
-	When          string `protobuf:"bytes,9,opt,name=when,proto3" json:"when,omitempty"`
+	When string `protobuf:"bytes,9,opt,name=when,proto3" json:"when,omitempty"`
+	// Fields that the steps with one of actions need not have. when and require are checked for each value that earlier steps have given
+	// these fields, with the totals of that value. It needs feature level 11.
+	ForEvery      []string `protobuf:"bytes,10,rep,name=for_every,json=forEvery,proto3" json:"for_every,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,12 +2168,19 @@ func (x *Rule) GetWhen() string {
 	return ""
 }
 
+func (x *Rule) GetForEvery() []string {
+	if x != nil {
+		return x.ForEvery
+	}
+	return nil
+}
+
 // Instruction is an operand or operator of a compiled expression.
 type Instruction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An operand: "const", "data", "meta", "time", "state", "count", "sum", "last" or "last_time". An operator with one operand:
-	// "has", "!", "neg" or "in". With two: "+", "-", "==", "!=", "<", "<=", ">", ">=", "&&" or "||". The program of a rule with
-	// when ends with "when", whose operands are that condition, and require or within.
+	// An operand: "const", "data", "meta", "time", "state", "count", "sum", "last", "last_time" or "previous". An operator with one
+	// operand: "has", "!", "neg", "abs" or "in". With two: "+", "-", "*", "==", "!=", "<", "<=", ">", ">=", "&&" or "||". With three: "?:".
+	// The program of a rule with when ends with "when", whose operands are that condition, and require or within.
 	Op string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
 	// The type of an operand, or of the list of "in".
 	Type   DataType `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
@@ -2260,6 +2278,7 @@ type Finding struct {
 	Withdrawn bool `protobuf:"varint,9,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// For RULE_UNCHECKED: why. If a field is to blame: its name, the beginning of its text, and its step, which is 1 for metadata.
 	// It is 0 for a step of a Past. For NO_STEP and PAST_TIME, field is the action.
+	// For RULE_BROKEN, field_seq is the earliest step from which the rule has read a previous value, or 0.
 	Reason   UncheckedReason `protobuf:"varint,10,opt,name=reason,proto3,enum=spex.types.v1.UncheckedReason" json:"reason,omitempty"`
 	Field    string          `protobuf:"bytes,11,opt,name=field,proto3" json:"field,omitempty"`
 	Text     string          `protobuf:"bytes,12,opt,name=text,proto3" json:"text,omitempty"`
@@ -2277,10 +2296,13 @@ type Finding struct {
 	Revised bool `protobuf:"varint,700,opt,name=revised,proto3" json:"revised,omitempty"`
 	// For RULE_OVERDUE and TIMEOUT, from feature level 10 on: from when the time counts, and whether it ran out after a gap in the
 	// source may have begun.
-	CountsFrom    CountsFrom `protobuf:"varint,710,opt,name=counts_from,json=countsFrom,proto3,enum=spex.types.v1.CountsFrom" json:"counts_from,omitempty"`
-	InGap         bool       `protobuf:"varint,711,opt,name=in_gap,json=inGap,proto3" json:"in_gap,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CountsFrom CountsFrom `protobuf:"varint,710,opt,name=counts_from,json=countsFrom,proto3,enum=spex.types.v1.CountsFrom" json:"counts_from,omitempty"`
+	InGap      bool       `protobuf:"varint,711,opt,name=in_gap,json=inGap,proto3" json:"in_gap,omitempty"`
+	// For RULE_BROKEN by a rule with for_every: up to 20 of the keys that fail, and how many more do. values belongs to the first.
+	FailedKeys     []*FailedKey `protobuf:"bytes,720,rep,name=failed_keys,json=failedKeys,proto3" json:"failed_keys,omitempty"`
+	MoreFailedKeys uint32       `protobuf:"varint,721,opt,name=more_failed_keys,json=moreFailedKeys,proto3" json:"more_failed_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
@@ -2453,6 +2475,66 @@ func (x *Finding) GetInGap() bool {
 	return false
 }
 
+func (x *Finding) GetFailedKeys() []*FailedKey {
+	if x != nil {
+		return x.FailedKeys
+	}
+	return nil
+}
+
+func (x *Finding) GetMoreFailedKeys() uint32 {
+	if x != nil {
+		return x.MoreFailedKeys
+	}
+	return 0
+}
+
+// FailedKey is a key for which a rule with for_every is false.
+type FailedKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The values of the fields of for_every.
+	Values        []string `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedKey) Reset() {
+	*x = FailedKey{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedKey) ProtoMessage() {}
+
+func (x *FailedKey) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedKey.ProtoReflect.Descriptor instead.
+func (*FailedKey) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FailedKey) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Revision says that a step was judged again, with another result, after a late step had taken its place.
 type Revision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2469,7 +2551,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2563,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2576,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Revision) GetTime() *timestamppb.Timestamp {
@@ -2551,7 +2633,7 @@ type RuleCounts struct {
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2645,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2658,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2672,7 +2754,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2766,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2779,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2767,7 +2849,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2861,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2874,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -2908,7 +2990,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3002,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3015,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -2972,7 +3054,7 @@ type Sender struct {
 
 func (x *Sender) Reset() {
 	*x = Sender{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3066,7 @@ func (x *Sender) String() string {
 func (*Sender) ProtoMessage() {}
 
 func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3079,7 @@ func (x *Sender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sender.ProtoReflect.Descriptor instead.
 func (*Sender) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Sender) GetService() string {
@@ -3034,7 +3116,7 @@ type Transaction struct {
 
 func (x *Transaction) Reset() {
 	*x = Transaction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3128,7 @@ func (x *Transaction) String() string {
 func (*Transaction) ProtoMessage() {}
 
 func (x *Transaction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3141,7 @@ func (x *Transaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
 func (*Transaction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Transaction) GetId() string {
@@ -3088,7 +3170,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3182,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3195,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -3148,7 +3230,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3242,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3255,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Position) GetSource() string {
@@ -3249,7 +3331,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3343,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3356,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3405,7 +3487,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3499,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3512,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3484,7 +3566,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3496,7 +3578,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3509,7 +3591,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Past) GetActions() []string {
@@ -3570,7 +3652,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3664,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3677,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3643,7 +3725,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3737,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3750,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3719,7 +3801,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3813,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3826,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3805,7 +3887,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +3899,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +3912,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3896,7 +3978,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +3990,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4003,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3994,7 +4076,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4088,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4101,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4069,7 +4151,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4163,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4176,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4132,7 +4214,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4144,7 +4226,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4157,7 +4239,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4205,7 +4287,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4299,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4312,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4364,7 +4446,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\"Y\n" +
 	"\fStateTimeout\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x123\n" +
-	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xfc\x01\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\x99\x02\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
@@ -4374,13 +4456,15 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06within\x18\x06 \x01(\tR\x06within\x12\x10\n" +
 	"\x03per\x18\a \x03(\tR\x03per\x124\n" +
 	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\x12\x12\n" +
-	"\x04when\x18\t \x01(\tR\x04when\"\x94\x01\n" +
+	"\x04when\x18\t \x01(\tR\x04when\x12\x1b\n" +
+	"\tfor_every\x18\n" +
+	" \x03(\tR\bforEvery\"\x94\x01\n" +
 	"\vInstruction\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xab\x05\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x92\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -4403,7 +4487,12 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\arevised\x18\xbc\x05 \x01(\bR\arevised\x12;\n" +
 	"\vcounts_from\x18\xc6\x05 \x01(\x0e2\x19.spex.types.v1.CountsFromR\n" +
 	"countsFrom\x12\x16\n" +
-	"\x06in_gap\x18\xc7\x05 \x01(\bR\x05inGap\"\xba\x01\n" +
+	"\x06in_gap\x18\xc7\x05 \x01(\bR\x05inGap\x12:\n" +
+	"\vfailed_keys\x18\xd0\x05 \x03(\v2\x18.spex.types.v1.FailedKeyR\n" +
+	"failedKeys\x12)\n" +
+	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\"#\n" +
+	"\tFailedKey\x12\x16\n" +
+	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x01\n" +
 	"\bRevision\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12 \n" +
 	"\vconformance\x18\x02 \x01(\tR\vconformance\x129\n" +
@@ -4629,7 +4718,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
 	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
 	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
-	"\x0eDATA_TYPE_BOOL\x10\x05*\xb1\x03\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\xfa\x03\n" +
 	"\x0fUncheckedReason\x12 \n" +
 	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
@@ -4644,7 +4733,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x1aUNCHECKED_REASON_PAST_TIME\x10\n" +
 	"\x12\x1f\n" +
 	"\x1bUNCHECKED_REASON_PAST_STATE\x10\v\x12!\n" +
-	"\x1dUNCHECKED_REASON_MISSING_STEP\x10\f*n\n" +
+	"\x1dUNCHECKED_REASON_MISSING_STEP\x10\f\x12 \n" +
+	"\x1cUNCHECKED_REASON_NO_PREVIOUS\x10\r\x12%\n" +
+	"!UNCHECKED_REASON_PREVIOUS_UNKNOWN\x10\x0e*n\n" +
 	"\n" +
 	"CountsFrom\x12\x1b\n" +
 	"\x17COUNTS_FROM_UNSPECIFIED\x10\x00\x12\x14\n" +
@@ -4759,7 +4850,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4791,30 +4882,31 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Rule)(nil),                  // 27: spex.types.v1.Rule
 	(*Instruction)(nil),           // 28: spex.types.v1.Instruction
 	(*Finding)(nil),               // 29: spex.types.v1.Finding
-	(*Revision)(nil),              // 30: spex.types.v1.Revision
-	(*RuleCounts)(nil),            // 31: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 32: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 33: spex.types.v1.Judgement
-	(*Origin)(nil),                // 34: spex.types.v1.Origin
-	(*Sender)(nil),                // 35: spex.types.v1.Sender
-	(*Transaction)(nil),           // 36: spex.types.v1.Transaction
-	(*Consequences)(nil),          // 37: spex.types.v1.Consequences
-	(*Position)(nil),              // 38: spex.types.v1.Position
-	(*Reading)(nil),               // 39: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 40: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 41: spex.types.v1.Past
-	(*PastStep)(nil),              // 42: spex.types.v1.PastStep
-	(*Once)(nil),                  // 43: spex.types.v1.Once
-	(*RunViolation)(nil),          // 44: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 45: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 46: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 47: spex.types.v1.Space
-	(*Memory)(nil),                // 48: spex.types.v1.Memory
-	(*Grant)(nil),                 // 49: spex.types.v1.Grant
-	(*Notifications)(nil),         // 50: spex.types.v1.Notifications
-	nil,                           // 51: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+	(*FailedKey)(nil),             // 30: spex.types.v1.FailedKey
+	(*Revision)(nil),              // 31: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 32: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 33: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 34: spex.types.v1.Judgement
+	(*Origin)(nil),                // 35: spex.types.v1.Origin
+	(*Sender)(nil),                // 36: spex.types.v1.Sender
+	(*Transaction)(nil),           // 37: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 38: spex.types.v1.Consequences
+	(*Position)(nil),              // 39: spex.types.v1.Position
+	(*Reading)(nil),               // 40: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 41: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 42: spex.types.v1.Past
+	(*PastStep)(nil),              // 43: spex.types.v1.PastStep
+	(*Once)(nil),                  // 44: spex.types.v1.Once
+	(*RunViolation)(nil),          // 45: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 46: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 47: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 48: spex.types.v1.Space
+	(*Memory)(nil),                // 49: spex.types.v1.Memory
+	(*Grant)(nil),                 // 50: spex.types.v1.Grant
+	(*Notifications)(nil),         // 51: spex.types.v1.Notifications
+	nil,                           // 52: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -4824,58 +4916,59 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	52, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	52, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	53, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	53, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	52, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	32, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	53, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	33, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	25, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	27, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	26, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	24, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	52, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	53, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	23, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
 	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	52, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	53, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	2,  // 25: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	52, // 26: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	53, // 27: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	53, // 26: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	54, // 27: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 28: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 29: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	53, // 30: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 31: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	53, // 32: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	53, // 33: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 34: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	24, // 35: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 36: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 37: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 38: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 39: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	38, // 40: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	42, // 41: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	51, // 42: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	53, // 43: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 44: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 45: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 46: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 47: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 48: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 49: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 50: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	53, // 51: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	53, // 52: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	53, // 53: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	30, // 30: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	54, // 31: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	19, // 32: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	54, // 33: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	54, // 34: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	19, // 35: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	24, // 36: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 37: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 38: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	19, // 39: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	19, // 40: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	39, // 41: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	43, // 42: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	52, // 43: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	54, // 44: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 45: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 46: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	19, // 47: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 48: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 49: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 50: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 51: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	54, // 52: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	54, // 53: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	54, // 54: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -4889,7 +4982,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      19,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,124 @@
+package rules
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file writes programs as expressions again.
+
+// term is a part of an expression in words, and how loosely its last operator binds.
+type term struct {
+	text  string
+	loose int
+}
+
+var looseness = map[string]int{"*": 1, "+": 2, "-": 2, "in": 3, "==": 3, "!=": 3, "<": 3, "<=": 3, ">": 3, ">=": 3, "&&": 4, "||": 5, "?:": 6}
+
+func (t term) within(loose int) string {
+	if t.loose > loose {
+		return "(" + t.text + ")"
+	}
+	return t.text
+}
+
+// write writes code that is not empty. operand writes each of its operands, from left to right.
+func write(code []instruction, operand func(*instruction) string) term {
+	var stack []term
+	for _, in := range code {
+		var text string
+		args, loose := stack[len(stack)-in.operands:], looseness[in.Op]
+		switch {
+		case in.operands == 0:
+			text = operand(&in)
+		case in.Op == "has":
+			text = "has(" + strings.Replace(args[0].text, unknownOperand, "nothing", 1) + ")"
+		case in.Op == "abs":
+			text = "math.abs(" + args[0].text + ")"
+		case in.Op == "in":
+			text = args[0].within(loose) + " in [" + literals(in.Type, in.Literals) + "]"
+		case in.operands == 1:
+			text = strings.Replace(in.Op, "neg", "-", 1) + args[0].within(0)
+		case in.operands == 2:
+			text = args[0].within(loose) + " " + in.Op + " " + args[1].within(loose-1)
+		default:
+			text = args[0].within(loose-1) + " ? " + args[1].within(loose-1) + " : " + args[2].text
+		}
+		stack = append(stack[:len(stack)-in.operands], term{text, loose})
+	}
+	return stack[0]
+}
+
+// withValues writes the expression with the values of a finding in the places of its operands, if they fit.
+func (p *program) withValues(values []string) (text string, ok bool) {
+	if len(p.code) == 0 {
+		return "", false
+	}
+	enough := true
+	filled := write(p.code, func(in *instruction) string {
+		if in.Op == "const" {
+			return literals(in.Type, in.Literals)
+		}
+		if len(values) == 0 {
+			enough = false
+			return ""
+		}
+		first := values[:1]
+		values = values[1:]
+		return literals(in.Type, first)
+	})
+	return filled.text, enough && len(values) == 0
+}
+
+func literals(t typesv1.DataType, values []string) string {
+	values = slices.Clone(values)
+	for i, v := range values {
+		if t == typesv1.DataType_DATA_TYPE_TEXT && v != unknownOperand && v != leftOutOperand {
+			values[i] = strconv.Quote(v)
+		}
+	}
+	return strings.Join(values, ", ")
+}
+
+var (
+	identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	keywords   = []string{"in", "true", "false", "null"}
+)
+
+// source writes an operand as a rule has it.
+func (in *instruction) source() string {
+	switch {
+	case in.Op == "previous":
+		return LastSource(in.Field)
+	case in.Op == "last_time":
+		return path("last", in.Action, "time")
+	case in.Op != "const":
+		return path(in.Op, in.Action, in.Field)
+	case in.Type == typesv1.DataType_DATA_TYPE_DURATION:
+		return "duration(" + strconv.Quote(in.Literals[0]) + ")"
+	case in.Type == typesv1.DataType_DATA_TYPE_TIME:
+		return "timestamp(" + strconv.Quote(in.Literals[0]) + ")"
+	}
+	return literals(in.Type, in.Literals)
+}
+
+// LastSource writes the previous value of a field as a rule has it.
+func LastSource(field string) string { return path("last", field) }
+
+// path writes an operand with the names that are not empty.
+func path(text string, names ...string) string {
+	for _, name := range names {
+		switch {
+		case name == "":
+		case identifier.MatchString(name) && !slices.Contains(keywords, name):
+			text += "." + name
+		default:
+			text += "[" + strconv.Quote(name) + "]"
+		}
+	}
+	return text
+}
