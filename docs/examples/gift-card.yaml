@@ -1,0 +1,10 @@
+name: gift-card
+model: specification
+transitions:
+  - [[new, active], load, active]
+  - [active, spend, active]
+data: {amount: number}
+rules:
+  - name: covered
+    action: spend
+    require: sum.spend.amount + data.amount <= sum.load.amount
