@@ -3,12 +3,12 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/specdiff"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -25,7 +25,7 @@ func addRemarks(resp *spexv1.ApplySpecificationResponse, before, now *typesv1.Sp
 	}
 	resp.Warnings = firstRemarks(compile.Warnings(s))
 	if old, err := spec.FromProto(before); err == nil {
-		resp.Changes = firstRemarks(changes(settingsInWords(old), settingsInWords(s)))
+		resp.Changes = firstRemarks(specdiff.Lines(settingsInWords(old), settingsInWords(s)))
 	}
 }
 
@@ -36,43 +36,12 @@ func firstRemarks(list []string) []string {
 	return list
 }
 
-// changes compares two results of settingsInWords, in the manner of diff.
-func changes(old, now map[string]string) (lines []string) {
-	all := maps.Clone(old)
-	maps.Copy(all, now)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if v := old[name]; v != "" && v != now[name] {
-			lines = append(lines, "- "+name+": "+v)
-		}
-		if v := now[name]; v != "" && v != old[name] {
-			lines = append(lines, "+ "+name+": "+v)
-		}
-	}
-	return lines
-}
-
-// settingsInWords describes each rule, field, timeout and action that keeps the state of a specification in one line, under its name.
+// settingsInWords is specdiff.Checks with the actions that keep the state, and with the settings that a new version should mention.
 func settingsInWords(s *spec.Specification) map[string]string {
-	out := map[string]string{}
-	for _, r := range s.Rules {
-		out[fmt.Sprintf("rule %q", r.Name)] = ruleInWords(r)
-	}
+	out := specdiff.Checks(s)
 	addStays(out, "", s.Stays)
 	for _, p := range s.Parts {
 		addStays(out, fmt.Sprintf(" of part %q", p.Name), p.Stays)
-	}
-	for name, t := range s.Data {
-		out[fmt.Sprintf("field %q", name)] = strings.ToLower(strings.TrimPrefix(t.String(), "DATA_TYPE_"))
-	}
-	for state, d := range s.Timeouts {
-		limit := "none"
-		if d > 0 {
-			limit = spec.FormatDuration(d)
-		}
-		out[fmt.Sprintf("timeout in %q", state)] = limit
-	}
-	if s.TransitionTimeout > 0 {
-		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
 	out["clock_tolerance"] = s.ClockToleranceText()
 	out["prune_timeout"] = migration.Retention(s.Proto())
@@ -94,20 +63,4 @@ func addStays(out map[string]string, of string, stays []spec.Stay) {
 		slices.Sort(in)
 		out[fmt.Sprintf("action %q%s", action, of)] = "keeps the state in " + cmp.Or(strings.Join(in, ", "), "any state")
 	}
-}
-
-func ruleInWords(r spec.Rule) string {
-	words := strings.Join(r.Actions, " or ")
-	if len(r.Per) > 0 {
-		words += ", per " + strings.Join(r.Per, " and ") + ","
-	}
-	if r.When != "" {
-		words = strings.TrimSuffix(words, ",") + ", when " + strings.ReplaceAll(r.When, "\n", " ") + ","
-	}
-	if r.Require != "" {
-		words += " requires "
-	} else {
-		words += " expects " + strings.Join(r.Expect, " or ") + " within "
-	}
-	return words + strings.ReplaceAll(cmp.Or(r.Require, r.Within), "\n", " ")
 }

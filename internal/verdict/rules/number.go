@@ -91,6 +91,13 @@ func (a number) divided(n uint64) (number, uint64) {
 	return number{int64(uint64(a.hi) / n), lo}, rest
 }
 
+// isWhole reports whether a decimal has nothing after the point.
+func (a number) isWhole() bool {
+	size := a.magnitude()
+	_, fraction := number{int64(size[1]), size[0]}.divided(unit)
+	return fraction == 0
+}
+
 // clamped returns the nearest int64.
 func (a number) clamped() int64 {
 	if a.hi == int64(a.lo)>>63 {

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -200,7 +199,7 @@ func combine(op string, a, b value) value {
 	if a.unknown != nil || b.unknown != nil {
 		return combineUnknown(op, a, b)
 	}
-	switch order := cmp.Or(a.n.compare(b.n), strings.Compare(a.text, b.text)); op {
+	switch order := a.compare(b); op {
 	case "+":
 		return a.plus(b)
 	case "-":

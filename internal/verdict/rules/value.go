@@ -49,6 +49,11 @@ func (v value) absent() bool {
 	return v.unknown != nil && v.unknown.reason == missing && !v.isLeftOut()
 }
 
+// compare orders two known values of one type.
+func (v value) compare(w value) int {
+	return cmp.Or(v.n.compare(w.n), strings.Compare(v.text, w.text))
+}
+
 func (v value) plus(w value) value {
 	if why := cmp.Or(v.unknown, w.unknown); why != nil {
 		return value{unknown: why}

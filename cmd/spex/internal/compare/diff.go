@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/specdiff"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 )
@@ -129,6 +130,9 @@ A formula is true of A and false of B, and has the least possible depth. Spex ev
 both before it prints it. <tau*>(<a>F && G) says: after internal steps, up to a point where G
 holds, a is possible and leads to where F holds.
 
+Only transitions are compared. The rules, fields and timeouts in which the files differ are
+listed under "Not compared", and do not change the exit status.
+
 The exit status is 0 when the systems are equivalent, 1 when they are not, 2 for a wrong
 command line, and 3 when a file cannot be read or the result is not found within the limits.`,
 		Example: "  spex diff order.yaml order.spex\n  spex diff -e weak old.aut new.aut --formula mcf",
@@ -150,6 +154,7 @@ command line, and 3 when a file cannot be read or the result is not found within
 			return err
 		}
 		doc := reportDocument(args[0], args[1], r, o)
+		doc.NotCompared = specdiff.Lines(left.checks, right.checks)
 		err = writeReport(a, flags, doc, func(w io.Writer, p cli.Painter, d drawing) { drawReport(w, p, d, doc, o) })
 		if err != nil {
 			return err

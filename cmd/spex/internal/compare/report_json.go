@@ -11,19 +11,20 @@ import (
 
 // reportJSON is how two systems compare.
 type reportJSON struct {
-	Left        string             `json:"left"`          // the first file; in `spex check`, the specification
-	Right       string             `json:"right"`         // the second file; in `spex check`, the model
-	Equivalence string             `json:"equivalence"`   // such as `branching`
-	Holds       *bool              `json:"holds"`         // the result; null if it was not found within the limits
-	Grade       *string            `json:"grade"`         // null if only the result was requested
-	Summary     string             `json:"summary"`       // one human-readable sentence
-	Strongest   *string            `json:"strongest"`     // the strongest equivalence that holds
-	Ladder      []rungJSON         `json:"ladder"`        // each equivalence, strongest first; empty if only the result was requested
-	Extra       *traceJSON         `json:"extra_trace"`   // a shortest trace that only the right system has
-	Missing     *traceJSON         `json:"missing_trace"` // a shortest trace that only the left system has
-	Formula     *formulaJSON       `json:"formula"`       // true of the left system, and false of the right one
-	Coverage    *view.CoverageJSON `json:"coverage"`      // what the right system shows of the left one
-	LeftOut     *string            `json:"left_out"`      // why parts are missing: limits, or the size of the systems
+	Left        string             `json:"left"`                   // the first file; in `spex check`, the specification
+	Right       string             `json:"right"`                  // the second file; in `spex check`, the model
+	Equivalence string             `json:"equivalence"`            // such as `branching`
+	Holds       *bool              `json:"holds"`                  // the result; null if it was not found within the limits
+	Grade       *string            `json:"grade"`                  // null if only the result was requested
+	Summary     string             `json:"summary"`                // one human-readable sentence
+	Strongest   *string            `json:"strongest"`              // the strongest equivalence that holds
+	Ladder      []rungJSON         `json:"ladder"`                 // each equivalence, strongest first; empty if only the result was requested
+	Extra       *traceJSON         `json:"extra_trace"`            // a shortest trace that only the right system has
+	Missing     *traceJSON         `json:"missing_trace"`          // a shortest trace that only the left system has
+	Formula     *formulaJSON       `json:"formula"`                // true of the left system, and false of the right one
+	Coverage    *view.CoverageJSON `json:"coverage"`               // what the right system shows of the left one
+	LeftOut     *string            `json:"left_out"`               // why parts are missing: limits, or the size of the systems
+	NotCompared []string           `json:"not_compared,omitempty"` // in `spex diff`: the rules, fields and timeouts that differ, with `-` for the left file and `+` for the right; absent if none do
 
 	// missing is the sentence about Missing, for people.
 	missing string

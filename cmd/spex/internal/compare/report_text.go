@@ -141,12 +141,19 @@ func drawReport(w io.Writer, p cli.Painter, d drawing, doc *reportJSON, o explai
 		}
 	}
 	verdict += " (" + doc.Equivalence + ")"
+	if s == cli.Good && len(doc.NotCompared) > 0 {
+		verdict, s = verdict+" in their transitions, but their rules or timeouts differ", cli.Warn
+	}
 	if p.Markdown {
 		cli.Printf(w, "### %s\n\n", r.text(verdict))
 	} else {
 		r.paragraph(s, verdict)
 	}
 	drawReasons(r, doc, o)
+	if len(doc.NotCompared) > 0 {
+		r.heading("Not compared: - only in " + o.Left + ", + only in " + o.Right)
+		r.code(strings.Join(doc.NotCompared, "\n"))
+	}
 }
 
 // drawReasons writes everything except the verdict.

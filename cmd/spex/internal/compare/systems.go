@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/internal/verdict/specdiff"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/ltsfile"
@@ -26,6 +27,8 @@ type systemFile struct {
 	internal string
 	// notes tell how a diagram was taken.
 	notes []ltsfile.Note
+	// checks has the rules, fields and timeouts of a specification. It is nil for other files.
+	checks map[string]string
 }
 
 // systemFormats lists the known endings, for messages about other files.
@@ -87,7 +90,7 @@ func (out *systemFile) read(o systemOptions) error {
 		if err != nil {
 			return err
 		}
-		out.System, out.internal = s.LTS(), spec.Internal
+		out.System, out.internal, out.checks = s.LTS(), spec.Internal, specdiff.Checks(s)
 		return nil
 	case ".spex":
 		m, err := model.Decode(path, f)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -24,6 +25,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 	for _, state := range s.Terminal() {
 		l.final[state] = true
 	}
+	l.paths = pathsOf(l.initial, l.transitions, l.leaving)
 	unused := maps.Clone(s.Data)
 	for i, r := range s.Rules {
 		steps, applies := l.selected(s, r, code[i])
@@ -33,16 +35,19 @@ func Lint(s *spec.Specification) []spec.Finding {
 			l.unguardedLast(r, code[i])
 			l.condition(r, code[i])
 			l.ownStep(r, code[i])
+			l.closingStep(r, code[i])
 		default:
 			if r.When != "" {
 				l.unguardedLast(r, code[i])
 			}
-			l.deadline(r, code[i], steps)
+			if !l.outlook(r, code[i]) {
+				l.deadline(r, code[i], steps)
+			}
 		}
 		for _, in := range code[i] {
 			delete(unused, in.Field)
 		}
-		for _, field := range r.Per {
+		for _, field := range slices.Concat(r.Per, r.ForEvery) {
 			delete(unused, field)
 		}
 	}
@@ -69,6 +74,7 @@ type linter struct {
 	transitions []spec.Transition
 	leaving     map[string][]spec.Transition
 	final       map[string]bool
+	paths       *paths
 }
 
 func (l *linter) add(severity spec.Severity, code, hint, format string, args ...any) {
@@ -76,13 +82,42 @@ func (l *linter) add(severity spec.Severity, code, hint, format string, args ...
 }
 
 func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
-	totals := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action != "" })
+	readsEarlier := reads(code, "count", "sum", "last", "last_time", "previous")
 	switch {
-	case totals:
-	case !slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Field != "" || in.Op == "time" || in.Op == "state" }):
+	case !readsEarlier && !reads(code, "data", "meta", "time", "state"):
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
+	case l.outlook(r, code):
+	case alwaysHolds(code):
+		l.add(spec.Warning, "CONSTANT_RULE", "check its && and ||, and its comparisons", "no step can break rule %q", r.Name)
+	case readsEarlier:
 	case len(r.Per) > 0:
 		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "remove per", "rule %q has per, but no count, sum or last to keep apart", r.Name)
+	case len(r.ForEvery) > 0:
+		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "data is that of the checked step: write last.FIELD for the field of a key",
+			"rule %q has for_every, but no count, sum or last to keep apart", r.Name)
+	}
+}
+
+// closingStep reports a rule that seems to confuse per and for_every.
+func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
+	for _, action := range r.Actions {
+		counted := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action == action })
+		repeats := slices.ContainsFunc(l.paths.with[action], func(t spec.Transition) bool {
+			_, most := l.paths.before(t.From, action)
+			return most > 0
+		})
+		onlyKeyed := len(r.Per) > 0 && len(r.ForEvery) == 0 && rules.MayMeanEvery(&typesv1.Rule{Actions: r.Actions, Program: code}, action)
+		switch {
+		case len(r.ForEvery) > 0 && counted:
+			l.add(spec.Warning, "EVERY_WITHOUT_OWN_STEP", "check the rule at a step of its own, after all others",
+				"rule %q counts %q, but not the %[2]q that it checks, and is unchecked if that step has no key", r.Name, action)
+		case onlyKeyed && !repeats && action != spec.Initialisation:
+			l.add(spec.Note, "PER_AT_ONE_STEP", "to check all keys at this step, write for_every in place of per",
+				"rule %q checks one %s, since %q comes once, and is never checked if that step has none", r.Name, wording.List(r.Per, "and"), action)
+		default:
+			continue
+		}
+		return
 	}
 }
 
@@ -108,6 +143,7 @@ func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
 
 // unguardedLast reports a condition that reads a step that need not have happened, and does not test for it.
 func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
+	l.unguardedPrevious(r, code)
 	done := map[string]bool{}
 	for i, in := range code {
 		if in.Op == "count" || i+1 < len(code) && code[i+1].Op == "has" {
@@ -123,6 +159,28 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 		if i := slices.IndexFunc(r.Actions, func(a string) bool { return possible[a] || a == spec.Initialisation }); i >= 0 {
 			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with count[%q] == 0 ||", in.Action),
 				"rule %q is unchecked for a %q without an earlier %q", r.Name, r.Actions[i], in.Action)
+			return
+		}
+	}
+}
+
+// unguardedPrevious reports a condition that reads a previous value at a step that can be the first one, and does not test for that.
+func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
+	at := slices.IndexFunc(code, func(in *typesv1.Instruction) bool { return in.Op == "previous" })
+	if at < 0 {
+		return
+	}
+	f := rules.NewForecaster(code, r.Require == "")
+	onlyBegun := func(action string) (least, most int) {
+		if action == spec.Initialisation {
+			return 1, 1
+		}
+		return 0, 0
+	}
+	for _, t := range l.leaving[l.initial] {
+		if slices.Contains(r.Actions, t.Action) && isUnchecked(f.Outlook(rules.Facts{State: t.To, First: true, Earlier: onlyBegun})) {
+			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with !has(%s) ||, or give that value a default with ?:", rules.LastSource(code[at].Field)),
+				"rule %q is unchecked for a %q that is the first step", r.Name, t.Action)
 			return
 		}
 	}

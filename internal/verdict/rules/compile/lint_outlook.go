@@ -1,0 +1,122 @@
+package compile
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// outlook reports a rule that can never hold or never be checked, at the steps that the specification allows. It returns whether it did.
+func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported bool) {
+	f := rules.NewForecaster(code, r.Require == "")
+	// A rule that requires false forbids the steps that when selects.
+	isBan := r.Require == "false"
+	var all rules.Outlook
+	for _, action := range r.Actions {
+		results := l.resultsAt(f, r, code, action, false)
+		all |= results
+		switch {
+		case isUnchecked(results):
+			l.add(spec.Warning, "RULE_NEVER_CHECKED", "last reads only earlier steps, and none of those that it needs can come before",
+				"rule %q is unchecked at every %q", r.Name, action)
+		case isBan:
+			continue
+		case neverHolds(results):
+			l.add(spec.Warning, "RULE_NEVER_HOLDS", neverHoldsHint(r, code), "rule %q fails at every %q that it checks", r.Name, action)
+		case l.resultsAt(f, r, code, action, true) == rules.MayBreak:
+			l.add(spec.Warning, "RULE_NEVER_HOLDS", "count and sum have only the earlier steps", "rule %q fails at the first %q of every instance", r.Name, action)
+		default:
+			continue
+		}
+		return true
+	}
+	switch all {
+	case 0:
+		l.add(spec.Warning, "RULE_NEVER_CHECKED", "add the missing transition", "rule %q is for %s, which no instance reaches", r.Name, wording.List(r.Actions, "or"))
+	case rules.MayBeExempt:
+		l.add(spec.Warning, "RULE_NEVER_CHECKED", "count and sum have only the earlier steps", "when of rule %q is false at every %s", r.Name, wording.List(r.Actions, "or"))
+	default:
+		return false
+	}
+	return true
+}
+
+// isUnchecked reports whether a rule is unchecked wherever it applies.
+func isUnchecked(results rules.Outlook) bool {
+	return results&^rules.MayBeExempt == rules.MayBeUnchecked
+}
+
+func neverHolds(results rules.Outlook) bool {
+	return results&(rules.MayPass|rules.MayBreak) == rules.MayBreak
+}
+
+func neverHoldsHint(r spec.Rule, code []*typesv1.Instruction) string {
+	switch {
+	case r.Require == "":
+		return "within must not be negative"
+	case reads(code, "state"):
+		return "state is the state after the step"
+	case reads(code, "count", "sum"):
+		return "count and sum have only the earlier steps that the transitions allow"
+	}
+	return "its conditions contradict each other; to forbid a step, write require: 'false' with when"
+}
+
+// reads reports whether a program has one of some operands.
+func reads(code []*typesv1.Instruction, operands ...string) bool {
+	return slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return slices.Contains(operands, in.Op) })
+}
+
+// alwaysHolds reports whether no step can break a condition, not even a forbidden one.
+func alwaysHolds(code []*typesv1.Instruction) bool {
+	anySteps := rules.Facts{Earlier: func(string) (least, most int) { return 0, math.MaxInt }}
+	return rules.NewForecaster(code, false).Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
+}
+
+// resultsAt returns the results that a rule may have at the steps with an action, or only at the first such step of an instance.
+func (l *linter) resultsAt(f *rules.Forecaster, r spec.Rule, code []*typesv1.Instruction, action string, onlyFirst bool) (results rules.Outlook) {
+	if action == spec.Initialisation {
+		return f.Outlook(rules.Facts{State: l.initial, First: true, Earlier: func(string) (least, most int) { return 0, 0 }})
+	}
+	keyed, readsState := len(r.Per)+len(r.ForEvery) > 0, reads(code, "state")
+	tried := map[string]bool{}
+	for _, t := range l.paths.with[action] {
+		earlier := func(counted string) (least, most int) {
+			if onlyFirst && counted == action {
+				return 0, 0
+			}
+			least, most = l.paths.before(t.From, counted)
+			if keyed { // those steps may have had other keys
+				least = 0
+			}
+			return least, most
+		}
+		facts := rules.Facts{First: t.From == l.initial && !l.paths.reentered, Earlier: earlier}
+		// An internal step may follow unreported, so that the step names a later state.
+		if readsState && !l.paths.goesOnUnseen(t.To) {
+			facts.State = t.To
+		}
+		if key := describe(facts, code); !tried[key] {
+			tried[key] = true
+			results |= f.Outlook(facts)
+		}
+	}
+	return results
+}
+
+// describe returns a text that is the same for the facts that a program cannot tell apart.
+func describe(facts rules.Facts, code []*typesv1.Instruction) string {
+	text := fmt.Append(nil, facts.First, facts.State)
+	for _, in := range code {
+		if in.Action != "" {
+			least, most := facts.Earlier(in.Action)
+			text = fmt.Appendf(text, " %d %d", least, most)
+		}
+	}
+	return string(text)
+}

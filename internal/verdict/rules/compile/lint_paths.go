@@ -1,0 +1,110 @@
+package compile
+
+import (
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/spec"
+)
+
+// paths says what can happen on the ways from the initial state.
+type paths struct {
+	initial string
+	leaving map[string][]spec.Transition
+	// with has the transitions that an instance can reach, by their actions. reentered is set if one leads to the initial state.
+	with      map[string][]spec.Transition
+	reentered bool
+	// counts has the results of countsOf.
+	counts map[string]*counts
+}
+
+// counts says how often an action has come when an instance is in a state.
+type counts struct {
+	least map[string]int
+	// once and twice have the states in which the action may have come at least that often.
+	once, twice map[string]bool
+}
+
+func pathsOf(initial string, all []spec.Transition, leaving map[string][]spec.Transition) *paths {
+	p := &paths{initial: initial, leaving: leaving, with: map[string][]spec.Transition{}, counts: map[string]*counts{}}
+	reached := p.reach([]string{initial})
+	for _, t := range all {
+		if reached[t.From] {
+			p.with[t.Action] = append(p.with[t.Action], t)
+			p.reentered = p.reentered || t.To == initial
+		}
+	}
+	return p
+}
+
+// reach returns some states, and all that can follow them.
+func (p *paths) reach(todo []string) map[string]bool {
+	reached := map[string]bool{}
+	for ; len(todo) > 0; todo = todo[1:] {
+		if reached[todo[0]] {
+			continue
+		}
+		reached[todo[0]] = true
+		for _, t := range p.leaving[todo[0]] {
+			todo = append(todo, t.To)
+		}
+	}
+	return reached
+}
+
+func (p *paths) goesOnUnseen(state string) bool {
+	return slices.ContainsFunc(p.with[spec.Internal], func(t spec.Transition) bool { return t.From == state })
+}
+
+// before is rules.Facts.Earlier for a step that leaves a state.
+func (p *paths) before(state, action string) (least, most int) {
+	switch action {
+	case spec.Initialisation:
+		return 1, 1
+	case spec.Internal: // such a step need not be reported
+		return 0, math.MaxInt
+	}
+	if p.counts[action] == nil {
+		p.counts[action] = p.countsOf(action)
+	}
+	switch c := p.counts[action]; {
+	case c.twice[state]:
+		return c.least[state], math.MaxInt
+	case c.once[state]:
+		return c.least[state], 1
+	}
+	return 0, 0
+}
+
+func (p *paths) countsOf(action string) *counts {
+	c := &counts{least: map[string]int{}}
+	var after, afterSecond []string
+	for _, t := range p.with[action] {
+		after = append(after, t.To)
+	}
+	c.once = p.reach(after)
+	for _, t := range p.with[action] {
+		if c.once[t.From] {
+			afterSecond = append(afterSecond, t.To)
+		}
+	}
+	c.twice = p.reach(afterSecond)
+	for n, todo := 0, []string{p.initial}; len(todo) > 0; n++ {
+		var further []string
+		for ; len(todo) > 0; todo = todo[1:] {
+			if _, known := c.least[todo[0]]; known {
+				continue
+			}
+			c.least[todo[0]] = n
+			for _, t := range p.leaving[todo[0]] {
+				if t.Action == action {
+					further = append(further, t.To)
+				} else {
+					todo = append(todo, t.To)
+				}
+			}
+		}
+		todo = further
+	}
+	return c
+}
