@@ -9,13 +9,18 @@ import (
 )
 
 // BenchmarkRules applies entries of 100 steps to 400 instances as a follower does: without data and rules, and with a sum and
-// a deadline that each step changes.
+// a deadline that each step changes, and with a previous value.
 func BenchmarkRules(b *testing.B) {
 	b.Run("plain", func(b *testing.B) { benchmarkRules(b, "", nil) })
 	b.Run("rules", func(b *testing.B) {
 		benchmarkRules(b, `rules:
   - {name: bounded, action: put, per: [k], require: sum.put.n + data.n <= 1000000000000}
   - {name: goes-on, action: put, expect: put, within: 1h}
+`, map[string]string{"n": "19.99", "k": "EUR", "channel": "web"})
+	})
+	b.Run("previous", func(b *testing.B) {
+		benchmarkRules(b, `rules:
+  - {name: steady, action: put, per: [k], require: '!has(last.n) || math.abs(data.n - last.n) <= last.n * 0.1'}
 `, map[string]string{"n": "19.99", "k": "EUR", "channel": "web"})
 	})
 }

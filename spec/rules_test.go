@@ -38,6 +38,12 @@ func TestErrorsInRules(t *testing.T) {
 		rule + "expect: __initialisation__\n  within: 1m":                      `7:11: rules[0].expect is the unknown action "__initialisation__" (use "charge" or "refund")`,
 		rule + "per: peroid\n  require: x":                                     `7:8: rules[0].per is the undeclared field "peroid" (did you mean "period"?)`,
 		rule + "per: [period, period]\n  require: x":                           `7:17: rules[0].per[1] repeats`,
+		rule + "for_every: peroid\n  require: x":                               `rules[0].for_every is the undeclared field "peroid"`,
+		rule + "for_every: period\n  per: period\n  require: x":                "7:14: rules[0].for_every has a field that is also in per",
+		rule + "for_every: period\n  expect: refund\n  within: 1m":             "write per, which gives each key its own deadline",
+		rule + "require: a == (b ? c : d)":                                     "YAML takes the colon of ?: for its own",
+		"parts: [{name: p, transitions: [[a, [x, y, x], b]]}]":                 "is given twice",
+		"parts: [{name: p, transitions: [[a, [], b]]}]":                        "action is an empty list",
 		rule + "across: [period]":                                              `"Unique across instances" in docs/rules.md`,
 		rule:                                                                   "5:3: rules[0] has neither",
 		rule + "expect: refund":                                                "expect without within",
@@ -117,6 +123,8 @@ func TestBadRulesInMessages(t *testing.T) {
 func TestShorterForms(t *testing.T) {
 	for text, want := range map[string]string{
 		"transitions: [{from: [a, b], action: x, to: c}]\n---\n# end":                                   "axc bxc",
+		"transitions: [[[a, b], [x, y], c], {from: c, action: [x, z], to: d}]":                          "axc bxc ayc byc cxd czd",
+		"transitions: [[a, x, b], [b, y, c], ['*', [y, z], d]]":                                         "axb byc ayd azd bzd",
 		"transitions: [[a, x, b], ['*', y, d], [b, x, c]]":                                              "axb ayd byd bxc",
 		"transitions: [[a, x, b], [b, y, c], ['*', y, d]]":                                              "axb byc ayd",
 		"transitions: [['*', y, d], [a, x, b]]\ninitial_state: a":                                       "ayd axb",
@@ -151,7 +159,7 @@ func TestRulesRoundTrip(t *testing.T) {
 		s, name := *base, anyName().Draw(t, "name")
 		s.Description = rapid.OneOf(anyName(), rapid.String()).Draw(t, "description")
 		s.Data = map[string]typesv1.DataType{"period": 1, name: 2}
-		s.Rules = append([]Rule{{Name: name, Actions: []string{"charge"}, Per: []string{name}, Require: "x" + s.Description}}, s.Rules...)
+		s.Rules = append([]Rule{{Name: name, Actions: []string{"charge"}, Per: []string{name}, ForEvery: []string{"period"}, Require: "x" + s.Description}}, s.Rules...)
 		s.Normalize()
 		text, _ := s.YAML()
 		if got, err := Parse("s", text); err != nil || !reflect.DeepEqual(*got, s) {

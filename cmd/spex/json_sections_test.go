@@ -20,8 +20,10 @@ var jsonCommands = []jsonSection{
 	{"spec list", "[]spec.specInfoJSON", "It is sorted by name."},
 	{"spec delete", "spec.specDeletedJSON", ""},
 	{"spec lint", "[]spec.lintJSON", "It has one element for each file."},
+	{"spec test", "[]spec.testedJSON", "It has one element for each specification."},
 	{"instance init, instance transition, instance adopt, instance mock", "instance.stepResultJSON", ""},
 	{"instance get", "instance.InstanceHistoryJSON", ""},
+	{"instance get --example", "instance.exampleJSON", ""},
 	{"instance list", "[]instance.InstanceJSON", "It is ordered by shard and id, or with `--sort` the latest first.\n" +
 		"Instances for which `--where` has no value are missing; standard error has their number.\n" +
 		"With `--stuck` it also has identifiers that have only held steps: their `spec` and `state` are empty, and their `seq` is 0."},

@@ -80,7 +80,7 @@ func (c *check) holdsFor(r *rule, m memory) value {
 	if c.Lacks != nil && v.unknown == nil {
 		v = r.holds(c.Step, c.besideMissing(r, m, v))
 	}
-	return m.heed(v)
+	return c.despiteUnsure(r, m, v)
 }
 
 // keys has the entries of the totals and of the recall that belong to one rule, by their keys.

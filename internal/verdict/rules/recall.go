@@ -63,12 +63,16 @@ type memory struct {
 	unsure *cause
 }
 
-// heed returns the result of a rule, or an unknown value if the memory is too unsure for that result.
-func (m memory) heed(v value) value {
-	if m.unsure != nil && v == truth(false) {
-		return value{unknown: m.unsure}
+// despiteUnsure returns the result v of a rule, or an unknown value if the rule is false only by previous values that are unsure.
+func (c *check) despiteUnsure(r *rule, m memory, v value) value {
+	if m.unsure == nil || v != truth(false) {
+		return v
 	}
-	return v
+	sure := memory{values: slices.Clone(m.values[:len(r.totals)]), since: m.since}
+	for range r.previous {
+		sure.values = append(sure.values, value{unknown: m.unsure})
+	}
+	return c.holdsFor(r, sure)
 }
 
 // memoryOf returns the memory of a rule for a key, given the totals that are stored for that key.

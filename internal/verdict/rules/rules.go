@@ -368,7 +368,7 @@ func (c *check) require(r *rule, key string, m memory) *cause {
 	if c.Lacks != nil && v.unknown == nil {
 		v = c.despiteMissing(r, m, v)
 	}
-	v = m.heed(v)
+	v = c.despiteUnsure(r, m, v)
 	c.weigh(r, m.values)
 	switch v {
 	case truth(true):

@@ -14,10 +14,11 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func newInstanceGetCommand(a *cli.App) *cobra.Command {
-	var stale bool
+	var stale, example bool
 	var newest int
 	var page string
 	cmd := &cobra.Command{
@@ -34,6 +35,9 @@ marks a step that arrived late, and one whose result a late step has revised.
 With --history N the command shows only the N steps that arrived last, newest first,
 and how to read the steps before them.
 
+With --example it prints the instance as a run for 'spex spec test', with all its data.
+Add that to a file of examples, and the incident becomes a test.
+
 The response reflects every write that was acknowledged before. With --stale any
 replica responds from its own state, even if its shard has no leader.`,
 		Args: cli.ExactArgs("ID"),
@@ -45,6 +49,9 @@ replica responds from its own state, even if its shard has no leader.`,
 				return cli.Usagef("--page continues a history that --history N began: give the same N")
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				if example {
+					return printExample(cmd.Context(), a, c, args[0], stale)
+				}
 				read := readInstance
 				if newest > 0 {
 					read = func(ctx context.Context, c *client.Client, id string, stale bool) (InstanceHistoryJSON, error) {
@@ -62,39 +69,50 @@ replica responds from its own state, even if its shard has no leader.`,
 	cmd.Flags().IntVar(&newest, "history", 0, "show the last `N` steps, newest first (default: all, oldest first)")
 	cmd.Flags().StringVar(&page, "page", "", "with --history: continue where the previous page ended")
 	cmd.Flags().BoolVar(&stale, "stale", false, "accept the response of any replica, which may lag behind")
+	cmd.Flags().BoolVar(&example, "example", false, "print the instance as a run for 'spex spec test'")
+	cmd.MarkFlagsMutuallyExclusive("example", "history")
 	return cmd
 }
 
-// readInstance reads an instance with all steps that are kept.
-func readInstance(ctx context.Context, c *client.Client, id string, stale bool) (InstanceHistoryJSON, error) {
+// readHistory reads an instance with all steps that are kept, in the order of their arrival.
+func readHistory(ctx context.Context, c *client.Client, id string, stale bool) (got *spexv1.GetInstanceResponse, steps []*spexv1.Step, err error) {
 	var opts []client.ReadOption
 	if stale {
 		opts = append(opts, client.Stale())
 	}
-	got, err := c.Get(ctx, id, opts...)
+	got, err = c.Get(ctx, id, opts...)
+	if err != nil {
+		return nil, nil, err
+	}
+	// The history is read after the instance, so it may be newer, but never older. Steps beyond the
+	// seq of the instance came later and are left out.
+	for step, err := range c.History(ctx, id, append(opts, client.MinIndex(got.GetRead().GetIndex()))...) {
+		if err != nil {
+			return nil, nil, err
+		}
+		if step.GetSeq() > got.GetInstance().GetSeq() {
+			break
+		}
+		steps = append(steps, step)
+	}
+	return got, steps, nil
+}
+
+// readInstance reads an instance with all steps that are kept.
+func readInstance(ctx context.Context, c *client.Client, id string, stale bool) (InstanceHistoryJSON, error) {
+	got, steps, err := readHistory(ctx, c, id, stale)
 	if err != nil {
 		return InstanceHistoryJSON{}, err
 	}
 	out := InstanceHistoryJSON{
 		InstanceJSON: InstanceToJSON(got.GetInstance()),
-		History:      []stepJSON{},
+		History:      cli.MapSlice(steps, stepToJSON),
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		Links:        append([]string{}, got.GetInstance().GetLinks()...),
 		MoreLinks:    got.GetInstance().GetMoreLinks(),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		Read:         readToJSON(got.GetRead(), stale),
-	}
-	// The history is read after the instance, so it may be newer, but never older. Steps beyond the
-	// seq of the instance came later and are left out.
-	for step, err := range c.History(ctx, id, append(opts, client.MinIndex(got.GetRead().GetIndex()))...) {
-		if err != nil {
-			return InstanceHistoryJSON{}, err
-		}
-		if step.GetSeq() > out.Seq {
-			break
-		}
-		out.History = append(out.History, stepToJSON(step))
 	}
 	if len(out.History) > 0 {
 		out.FirstKeptSeq = out.History[0].Seq

@@ -31,6 +31,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 		newSpecListCommand(a),
 		newSpecDeleteCommand(a),
 		newSpecLintCommand(a),
+		newSpecTestCommand(a),
 		newSpecDiscoverCommand(a),
 		newSpecSchemaCommand(a),
 	)

@@ -24,6 +24,9 @@ type RuleFindingJSON struct {
 	Explanation  string   `json:"explanation"`
 	ExistingRows bool     `json:"existing_rows,omitempty"` // only if it is about rows that are in no history; `seq` is then the step before they were read
 	Revised      bool     `json:"revised,omitempty"`       // only if it is withdrawn because the steps were judged again in another order
+
+	FailedKeys     [][]string `json:"failed_keys,omitempty"`      // only for a broken rule with `for_every`: up to 20 keys that fail; `values` belongs to the first
+	MoreFailedKeys uint32     `json:"more_failed_keys,omitempty"` // only if more keys fail: their number
 }
 
 // RuleFindingToJSON converts a finding.
@@ -31,7 +34,10 @@ func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
 	out := RuleFindingJSON{
 		Kind: KindName(f.GetKind()), Rule: f.GetRule(), Seq: f.GetSeq(), Action: f.GetAction(), Key: ListJSON(f.GetKey()), Values: ListJSON(f.GetValues()),
 		Deadline: TimeJSON(f.GetDeadline()), Withdrawn: f.GetWithdrawn(), Explanation: f.GetExplanation(), ExistingRows: f.GetExistingRows(),
-		Revised: f.GetRevised(),
+		Revised: f.GetRevised(), MoreFailedKeys: f.GetMoreFailedKeys(),
+	}
+	for _, key := range f.GetFailedKeys() {
+		out.FailedKeys = append(out.FailedKeys, key.GetValues())
 	}
 	if f.GetKind() == client.ReportRuleUnchecked {
 		out.Reason = new(EnumName(f.GetReason().String(), "UNCHECKED_REASON_"))

@@ -18,6 +18,8 @@ func TestFalseConditions(t *testing.T) {
 		{`data.s == "ä && (" && data.n > 0`, "ä && (; 0", "data.n > 0"},
 		{"(data.n > 5 && data.n < 7 || data.n == 0) && data.n > 0", "1; 1; 1; 1", "(data.n > 5 && data.n < 7 || data.n == 0)"},
 		{"data.n > 0 && data.n > 5 || data.n == 0", "1; 1; 1", "data.n > 0 && data.n > 5 || data.n == 0"},
+		{"data.n > 0 && data.n < 5 ? data.n == 9 : true", "1; 1; 1", "data.n > 0 && data.n < 5 ? data.n == 9 : true"},
+		{"data.n > 0 && data.n == (has(last.n) ? last.n : 0) * 2", "1; 1; (unknown); (unknown)", "data.n == (has(last.n) ? last.n : 0) * 2"},
 		{"data.n > 0 // && data.n > 1", "0", "data.n > 0 // && data.n > 1"},
 		{`time < data.at && state in ["b"]`, "2015-01-02T00:00:00Z; 2015-01-01T00:00:00Z; b", "time < data.at"},
 		{"data.n > 0 && data.n < 9", "0", ""},

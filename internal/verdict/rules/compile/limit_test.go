@@ -28,6 +28,10 @@ func TestSignsOfLimits(t *testing.T) {
 		{"!(sum.out.n + data.n > sum.pay.n)", "pay=9 out=-1", "-sum.out.n - data.n <= sum.pay.n"},
 		{"sum.out.n + data.n >= 0", "out=1 out=2", ""},
 		{"data.n <= 5", "out=-18", ""},
+		{"sum.out.n + data.n <= (sum.pay.n - 1) * 1.1", "pay=9 out=-1", "-sum.out.n - data.n <= (sum.pay.n - 1) * 1.1"},
+		{"sum.out.n + data.n <= (count.fix == 1 ? 5 : sum.pay.n)", "pay=9 out=-1", "-sum.out.n - data.n <= (count.fix == 1 ? 5 : sum.pay.n)"},
+		{"sum.out.n + data.n * -2 <= sum.pay.n", "pay=9 out=-1 out=-1", ""},
+		{"math.abs(sum.out.n + data.n) <= sum.pay.n", "pay=9 out=-1", ""},
 		// Sums of differences and corrections, as spex attach writes them.
 		{corrected, "pay=9 pay=-2 fix=-1 out=1", ""},
 		{corrected, "pay=9 fix=-1 out=0", ""},

@@ -1,0 +1,65 @@
+// Package examples reads, plays and writes the correct and faulty runs that test a specification. docs/reference/rules.md has their
+// format. The runs are judged by the state machine of a shard, so an example cannot pass by other rules than a cluster applies.
+package examples
+
+import (
+	"strings"
+	"time"
+)
+
+// The words of the format.
+const (
+	correct   = "correct"
+	faulty    = "faulty"
+	beginning = "init"
+	unseen    = "..."
+	arrow     = "->"
+)
+
+// Run is one example.
+type Run struct {
+	// Line is that of the heading, and Title the comment above it.
+	Line  int
+	Title string
+	// Faulty is set if the run must have a deviation. Breaks has the rules that it must break.
+	Faulty bool
+	Breaks []string
+	// steps begins with a step of the kind begins or adopts.
+	steps []step
+	// end is zero if time goes on forever.
+	end time.Time
+}
+
+// Heading returns the heading of the run as it is written.
+func (r *Run) Heading() string {
+	if !r.Faulty {
+		return correct
+	}
+	if len(r.Breaks) == 0 {
+		return faulty
+	}
+	names := make([]string, len(r.Breaks))
+	for i, name := range r.Breaks {
+		names[i] = written(name)
+	}
+	return faulty + ": " + strings.Join(names, ", ")
+}
+
+// step is a line of a run. Its state may be empty, and so may its action.
+type step struct {
+	line          int
+	kind          kind
+	at            time.Time
+	action, state string
+	// fields is the metadata in the first step, and otherwise the data.
+	fields map[string]string
+}
+
+type kind int
+
+const (
+	reported kind = iota
+	begins
+	adopts
+	resyncs
+)
