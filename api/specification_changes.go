@@ -36,18 +36,14 @@ func firstRemarks(list []string) []string {
 	return list
 }
 
-// settingsInWords is specdiff.Checks with the actions that keep the state, and with the settings that a new version should mention.
+// settingsInWords is specdiff.Checks with the actions that keep the state, and with the retention.
 func settingsInWords(s *spec.Specification) map[string]string {
 	out := specdiff.Checks(s)
 	addStays(out, "", s.Stays)
 	for _, p := range s.Parts {
 		addStays(out, fmt.Sprintf(" of part %q", p.Name), p.Stays)
 	}
-	out["clock_tolerance"] = s.ClockToleranceText()
 	out["prune_timeout"] = migration.Retention(s.Proto())
-	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
-		out["on_error.rule"] = "accept"
-	}
 	return out
 }
 

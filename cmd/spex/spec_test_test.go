@@ -103,6 +103,11 @@ func TestSpecTest(t *testing.T) {
 
 	s.write("bad.trace", "correct\ncount\npikc\n")
 	s.says("spec test stock.yaml stock.trace bad.trace", cli.ExitFailed, `bad.trace:3: the specification has no action "pikc"`, "!ok")
+	s.says("spec test stock.yaml bad.trace --junit out/spex.xml", cli.ExitFailed)
+	if report, err := os.ReadFile("out/spex.xml"); !strings.Contains(string(report), `<failure message="bad.trace:3: `) {
+		t.Errorf("the report of the run before stands: %s, %v", report, err)
+	}
+	s.says("spec test --junit other.yaml stock.yaml", cli.ExitUsage, "--junit would overwrite")
 
 	s.write("learns.yaml", "name: learns\ntransitions: [[a, go, b]]\n")
 	s.write("learns.trace", "correct | faulty\ngo | go\n| go\n")
@@ -167,11 +172,11 @@ func TestDiffNamesWhatItLeavesOut(t *testing.T) {
 	s.write("a.yaml", stockSpec)
 	s.write("b.yaml", strings.NewReplacer("new: 1h", "new: 2h", "for_every", "per").Replace(stockSpec))
 	s.says("diff a.yaml a.yaml", 0, "are equivalent (branching)", "!rule", "!Not compared")
-	s.says("diff a.yaml b.yaml", 0, "are equivalent (branching) in their transitions, but their rules or timeouts differ", "Not compared: - only in a.yaml, + only in b.yaml",
+	s.says("diff a.yaml b.yaml", 0, "are equivalent (branching) in their transitions, but their rules, timeouts or settings differ", "Not compared: - only in a.yaml, + only in b.yaml",
 		`- rule "empty": audit, for every item, requires last.left == 0 + rule "empty": audit, per item,`, `- timeout in "new": 1h + timeout in "new": 2h`, "!picked")
 	s.says("diff a.yaml b.yaml -o json", 0, `"holds": true`, `"not_compared": [ "- rule`)
 	s.write("c.yaml", "name: stock\ntransitions: [[new, count, open]]\n")
-	s.says("diff a.yaml c.yaml --explain none", cli.ExitNo, "are not equivalent", `- rule "picked"`)
+	s.says("diff a.yaml c.yaml --explain none", cli.ExitNo, "are not equivalent", `- rule "picked"`, "- model: specification + model: learned")
 }
 
 // A history of states has rows that repeat the state. They are no steps, but they change who is in charge.

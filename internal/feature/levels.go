@@ -203,7 +203,7 @@ const (
 	Previous = 11
 	// ForEvery: a rule can be checked for every key at one step.
 	ForEvery = 11
-	// Arithmetic: rules can multiply, take an absolute value, and choose with ?:.
+	// Arithmetic: rules can multiply, round, take an absolute value, choose with ?:, and sum an expression.
 	Arithmetic = 11
 )
 
@@ -214,7 +214,7 @@ var operations = map[string]uint32{
 	"has": Rules, "!": Rules, "neg": Rules, "in": Rules, "+": Rules, "-": Rules,
 	"==": Rules, "!=": Rules, "<": Rules, "<=": Rules, ">": Rules, ">=": Rules, "&&": Rules, "||": Rules,
 	"when": When, "state": When,
-	"previous": Previous, "*": Arithmetic, "abs": Arithmetic, "?:": Arithmetic,
+	"previous": Previous, "*": Arithmetic, "abs": Arithmetic, "?:": Arithmetic, "round": Arithmetic, "floor": Arithmetic, "ceil": Arithmetic,
 }
 
 // Operations returns the operands and operators of compiled rules, each with the level at which it begins.

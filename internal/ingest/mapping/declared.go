@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -171,7 +172,7 @@ func (d *declared) unknownFields(steps []*Step) (misfits []string) {
 		}
 	}
 	for _, rule := range d.GetRules() {
-		for _, in := range rule.GetProgram() {
+		for _, in := range rules.Instructions(rule.GetProgram()) {
 			if in.GetOp() == "meta" {
 				need(rule, "meta."+in.GetField())
 			} else if in.GetField() != "" {

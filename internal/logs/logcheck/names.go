@@ -93,7 +93,7 @@ func HasDeadlines(def *typesv1.Specification) bool {
 func fieldsOfRules(def *typesv1.Specification) (ofCase, ofEvent map[string]bool) {
 	ofCase, ofEvent = map[string]bool{}, map[string]bool{}
 	for _, r := range def.GetRules() {
-		for _, in := range r.GetProgram() {
+		for _, in := range rules.Instructions(r.GetProgram()) {
 			if in.GetOp() == "meta" {
 				ofCase[in.GetField()] = true
 			} else {
@@ -123,10 +123,10 @@ func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
 func literalsBeside(def *typesv1.Specification, field string) (literals []string) {
 	reads := func(in *typesv1.Instruction) bool { return in.GetField() == field }
 	for _, r := range def.GetRules() {
-		if !slices.ContainsFunc(r.GetProgram(), reads) {
+		if !slices.ContainsFunc(rules.Instructions(r.GetProgram()), reads) {
 			continue
 		}
-		for _, in := range r.GetProgram() {
+		for _, in := range rules.Instructions(r.GetProgram()) {
 			literals = append(literals, in.GetLiterals()...)
 		}
 	}

@@ -80,6 +80,9 @@ func (s *screen) operand(in *typesv1.Instruction) formula {
 
 // total returns a formula that reads the earlier steps with an action and the same key.
 func (s *screen) total(in *typesv1.Instruction, per key) formula {
+	if len(in.Term) > 0 {
+		return nil
+	}
 	of := s.action(in.Action)
 	var read formula
 	switch in.Op {

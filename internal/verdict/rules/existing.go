@@ -177,7 +177,7 @@ func (g group) before(i int, own, others bool) []value {
 			v = g.lastBeside(i, t)
 		default:
 			g.at(g.rows[i])
-			term := g.counted(t, value{})
+			term := g.counted(g.rule, t, value{})
 			v = combine("-", v, term)
 		}
 		g.scratch[n] = v
@@ -195,7 +195,7 @@ func (g group) lastBeside(i int, t *typesv1.Instruction) value {
 		case n == i:
 		case !seen:
 			g.at(row)
-			v, latest, seen = g.counted(t, v), row.EventTime, true
+			v, latest, seen = g.counted(g.rule, t, v), row.EventTime, true
 		case latest == 0 || latest == row.EventTime:
 			return value{unknown: &cause{reason: pastTime, field: t.Action}}
 		}

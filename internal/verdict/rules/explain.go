@@ -193,7 +193,7 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	case malformed:
 		return fmt.Sprintf("%q of %s is %q.%s", f.Field, place, f.Text, howToWrite[form])
 	case overflow:
-		if slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool { return in.Op == "*" }) {
+		if slices.ContainsFunc(Instructions(r.GetProgram()), func(in *typesv1.Instruction) bool { return in.Op == "*" }) {
 			return "a result has more than 20 digits before the point or 18 after, or is a duration with a part of a nanosecond."
 		}
 		return "a sum has more than 20 digits before the point."

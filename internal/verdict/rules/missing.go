@@ -59,7 +59,8 @@ func (r *rule) withMissing(total *typesv1.Instruction, v value, m *statev1.Missi
 		return v
 	}
 	limited := total.Op == "sum" && r.limit != nil && slices.Contains(r.Actions, total.Action)
-	grows := total.Op == "count" || limited && !m.MayLower
+	mayLower := m.MayLower || len(total.Term) > 0 // a mark tells the signs of fields only
+	grows := total.Op == "count" || limited && !mayLower
 	return value{n: v.n, unknown: &cause{reason: MissingStep, field: cmp.Or(total.Action, total.Field), text: m.Reason, atLeast: grows && v.unknown == nil}}
 }
 

@@ -50,9 +50,9 @@ func (a number) times(n uint64) number {
 func (a number) timesDecimal(b number) (product number, exact bool) {
 	negative := a.hi < 0 != (b.hi < 0)
 	var wide [4]uint64 // the lowest word first
-	for i, x := range a.magnitude() {
+	for i, x := range a.abs().words() {
 		var carry uint64
-		for k, y := range b.magnitude() {
+		for k, y := range b.abs().words() {
 			hi, lo := bits.Mul64(x, y)
 			lo, first := bits.Add64(lo, carry, 0)
 			lo, second := bits.Add64(lo, wide[i+k], 0)
@@ -72,12 +72,14 @@ func (a number) timesDecimal(b number) (product number, exact bool) {
 	return product, fits && rest == 0
 }
 
-// magnitude returns the two words of the absolute value, the lower one first.
-func (a number) magnitude() [2]uint64 {
+// words returns the two words of a number that is not negative, the lower one first.
+func (a number) words() [2]uint64 { return [2]uint64{a.lo, uint64(a.hi)} }
+
+func (a number) abs() number {
 	if a.hi < 0 {
-		a = a.negated()
+		return a.negated()
 	}
-	return [2]uint64{a.lo, uint64(a.hi)}
+	return a
 }
 
 func (a number) negated() number { return number{^a.hi, ^a.lo}.plus(number{lo: 1}) }
@@ -93,8 +95,7 @@ func (a number) divided(n uint64) (number, uint64) {
 
 // isWhole reports whether a decimal has nothing after the point.
 func (a number) isWhole() bool {
-	size := a.magnitude()
-	_, fraction := number{int64(size[1]), size[0]}.divided(unit)
+	_, fraction := a.abs().divided(unit)
 	return fraction == 0
 }
 

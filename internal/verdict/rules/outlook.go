@@ -237,6 +237,8 @@ func (g *guess) compareWith(n *node, v value) int {
 	s, narrowed := g.ranges[n.text]
 	if !narrowed && n.Op == "count" {
 		s = spanOfCount(g.Earlier(n.Action))
+	} else if !narrowed && n.Op == "abs" {
+		s.low = &bound{}
 	}
 	s = s.with(order, v)
 	if g.ranges == nil {

@@ -188,7 +188,7 @@ func (c *check) fill(a *statev1.ActionTotals) {
 		latest, first := c.latest(u.rule, key)
 		values := make([]byte, 0, 96)
 		for i, t := range u.totals {
-			v := c.counted(t, totals[i])
+			v := c.counted(u.rule, t, totals[i])
 			switch {
 			case t.Action != c.Action || !isLast(t) || first:
 			case latest == afterPast:

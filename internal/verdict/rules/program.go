@@ -3,6 +3,7 @@ package rules
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -17,6 +18,8 @@ type program struct {
 	code, when []instruction
 	// totals has each distinct operand that depends on the earlier steps with an action, and previous each distinct last.FIELD.
 	totals, previous []*typesv1.Instruction
+	// terms has the code of each total that sums an expression.
+	terms map[*typesv1.Instruction][]instruction
 }
 
 type instruction struct {
@@ -31,14 +34,23 @@ type instruction struct {
 // operandCounts has every operator; see typesv1.Instruction.
 var operandCounts = map[string]int{
 	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
-	"when": 2, "abs": 1, "*": 2, "?:": 3,
+	"when": 2, "abs": 1, "round": 1, "floor": 1, "ceil": 1, "*": 2, "?:": 3,
+}
+
+// Instructions returns a program with the terms of its sums, in no useful order.
+func Instructions(code []*typesv1.Instruction) []*typesv1.Instruction {
+	all := slices.Clip(code)
+	for _, c := range code {
+		all = append(all, c.GetTerm()...)
+	}
+	return all
 }
 
 // Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
 // it would judge steps differently, so a replica must halt at such a rule.
 func Unreadable(list ...*typesv1.Rule) string {
 	for _, r := range list {
-		for _, c := range r.GetProgram() {
+		for _, c := range Instructions(r.GetProgram()) {
 			if feature.OfOperation(c.GetOp()) == 0 {
 				return fmt.Sprintf("a rule %.60q with an operator or name %.60q", r.GetName(), c.GetOp())
 			}
@@ -56,8 +68,11 @@ func Level(r *typesv1.Rule) uint32 {
 	if len(r.GetForEvery()) > 0 {
 		level = feature.ForEvery
 	}
-	for _, c := range r.GetProgram() {
+	for _, c := range Instructions(r.GetProgram()) {
 		level = max(level, feature.OfOperation(c.GetOp()))
+		if len(c.GetTerm()) > 0 {
+			level = max(level, feature.Arithmetic)
+		}
 	}
 	return level
 }
@@ -80,7 +95,9 @@ func load(code []*typesv1.Instruction) (p program) {
 			valid = valid && i == len(code)-1
 		case "count", "sum", "last", "last_time":
 			p.totals, in.total = including(p.totals, c)
-			valid = true
+			valid = len(c.Term) == 0 || p.loadTerm(p.totals[in.total])
+		case "round", "floor", "ceil":
+			valid = valid && len(c.Literals) == 1 && ValidDigits(c.Literals[0])
 		case "previous":
 			p.previous, in.total = including(p.previous, c)
 			valid = true
@@ -106,6 +123,22 @@ func load(code []*typesv1.Instruction) (p program) {
 		p.when, p.code = p.code[:second], p.code[second:last]
 	}
 	return p
+}
+
+// loadTerm prepares the term of a sum, and reports whether it is valid.
+func (p *program) loadTerm(sum *typesv1.Instruction) bool {
+	term := load(sum.Term)
+	if p.terms == nil {
+		p.terms = map[*typesv1.Instruction][]instruction{}
+	}
+	p.terms[sum] = term.code
+	return len(term.code) > 0 && len(term.when)+len(term.totals)+len(term.previous) == 0
+}
+
+// ValidDigits reports whether a rounding can keep that many digits after the point.
+func ValidDigits(text string) bool {
+	n, err := strconv.Atoi(text)
+	return err == nil && 0 <= n && n <= fractionDigits
 }
 
 // including returns a list that has an operand, and its place there.
@@ -173,12 +206,15 @@ func (in *instruction) unary(v value) value {
 		return v.unbounded()
 	case in.Op == "!":
 		return truth(v == truth(false))
-	case in.Op == "neg", in.Op == "abs" && v.n.hi < 0:
+	case in.Op == "neg":
 		return value{n: v.n.negated()}
 	case in.Op == "abs":
-		return v
+		return value{n: v.n.abs()}
+	case in.Op == "in":
+		return truth(slices.Contains(in.values, v))
 	}
-	return truth(slices.Contains(in.values, v))
+	digits, _ := in.values[0].n.divided(unit)
+	return v.rounded(in.Op, int(digits.lo))
 }
 
 // choose is the operator ?:. It does not matter whether the other value is known.

@@ -107,12 +107,14 @@ func noSteps(t *typesv1.Instruction) value {
 }
 
 // counted returns a total with the step.
-func (c *check) counted(t *typesv1.Instruction, v value) value {
+func (c *check) counted(r *rule, t *typesv1.Instruction, v value) value {
 	switch {
 	case t.Action != c.Action:
 		return v
 	case t.Op == "count":
 		return v.plus(value{n: number{lo: unit}})
+	case len(t.Term) > 0:
+		return v.plus(evaluate(r.terms[t], c.Step, nil, nil))
 	case t.Op == "sum":
 		return v.plus(c.data(t.Field, t.Type))
 	case t.Op == "last":
@@ -125,7 +127,7 @@ func (c *check) counted(t *typesv1.Instruction, v value) value {
 func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 	values := make([]byte, 0, 96)
 	for i, t := range r.totals {
-		values = appendValue(values, c.counted(t, totals[i]))
+		values = appendValue(values, c.counted(r, t, totals[i]))
 	}
 	fits := c.store(r, key, e, values)
 	if fits && c.state.Partial != nil && c.fills(r, c.Action) {

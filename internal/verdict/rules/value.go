@@ -72,6 +72,29 @@ func (v value) times(w value) value {
 	return value{unknown: &cause{reason: overflow}}
 }
 
+// rounded returns a known decimal with some digits after the point. how is round, floor or ceil; round takes a half away from zero.
+func (v value) rounded(how string, digits int) value {
+	step, negative := powersOfTen[fractionDigits-digits], v.n.hi < 0
+	steps, rest := v.n.abs().divided(step)
+	var grows bool
+	switch how {
+	case "round":
+		grows = 2*rest >= step
+	case "floor":
+		grows = rest > 0 && negative
+	case "ceil":
+		grows = rest > 0 && !negative
+	}
+	size := value{n: steps.times(step)}
+	if grows {
+		size = size.plus(value{n: number{lo: step}})
+	}
+	if negative {
+		size.n = size.n.negated()
+	}
+	return size
+}
+
 // Valid reports whether a text has the form of a type.
 func Valid(t typesv1.DataType, text string) bool {
 	_, ok := parse(t, text)

@@ -37,8 +37,8 @@ func write(code []instruction, operand func(*instruction) string) term {
 			text = operand(&in)
 		case in.Op == "has":
 			text = "has(" + strings.Replace(args[0].text, unknownOperand, "nothing", 1) + ")"
-		case in.Op == "abs":
-			text = "math.abs(" + args[0].text + ")"
+		case in.Op == "abs", in.Op == "round", in.Op == "floor", in.Op == "ceil":
+			text = "math." + in.Op + "(" + args[0].text + digitsOf(&in) + ")"
 		case in.Op == "in":
 			text = args[0].within(loose) + " in [" + literals(in.Type, in.Literals) + "]"
 		case in.operands == 1:
@@ -51,6 +51,14 @@ func write(code []instruction, operand func(*instruction) string) term {
 		stack = append(stack[:len(stack)-in.operands], term{text, loose})
 	}
 	return stack[0]
+}
+
+// digitsOf writes the second argument of a rounding, if it needs one.
+func digitsOf(in *instruction) string {
+	if len(in.Literals) == 0 || in.Literals[0] == "0" {
+		return ""
+	}
+	return ", " + in.Literals[0]
 }
 
 // withValues writes the expression with the values of a finding in the places of its operands, if they fit.
@@ -94,6 +102,8 @@ func (in *instruction) source() string {
 	switch {
 	case in.Op == "previous":
 		return LastSource(in.Field)
+	case len(in.Term) > 0:
+		return "sum(" + strconv.Quote(in.Action) + ", " + write(load(in.Term).code, (*instruction).source).text + ")"
 	case in.Op == "last_time":
 		return path("last", in.Action, "time")
 	case in.Op != "const":

@@ -6,19 +6,21 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
-// Checks describes each rule, field and timeout of a specification in one line, under its name.
+// Checks describes each rule, field and timeout of a specification, and how they are judged, in one line, under its name.
 func Checks(s *spec.Specification) map[string]string {
 	out := map[string]string{}
 	for _, r := range s.Rules {
 		out[fmt.Sprintf("rule %q", r.Name)] = ruleInWords(r)
 	}
 	for name, t := range s.Data {
-		out[fmt.Sprintf("field %q", name)] = strings.ToLower(strings.TrimPrefix(t.String(), "DATA_TYPE_"))
+		out[fmt.Sprintf("field %q", name)] = word(t, "DATA_TYPE_")
 	}
 	for state, d := range s.Timeouts {
 		limit := "none"
@@ -30,16 +32,35 @@ func Checks(s *spec.Specification) map[string]string {
 	if s.TransitionTimeout > 0 {
 		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
-	if s.TimeoutInTerminalStates {
-		out["timeout_in_terminal_states"] = "true"
+	out["clock_tolerance"] = s.ClockToleranceText()
+	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
+		out["on_error.rule"] = "accept"
 	}
 	return out
 }
 
-// Lines compares two results of Checks, in the manner of diff. Each may be nil.
+// All is Checks with the other timeouts, and with the settings that decide whether a step or a timeout is rejected.
+func All(s *spec.Specification) map[string]string {
+	out := Checks(s)
+	out["model"] = word(s.FirstModel, "FIRST_MODEL_")
+	out["timeout_in_terminal_states"] = strconv.FormatBool(s.TimeoutInTerminalStates)
+	out["cause_timeout"] = spec.FormatDuration(s.CauseTimeout)
+	if s.PruneTimeout > 0 {
+		out["prune_timeout"] = spec.FormatDuration(s.PruneTimeout)
+	}
+	out["on_error.deviation_not_equivalent"] = word(s.Policy.DeviationNotEquivalent, "ERROR_ACTION_")
+	out["on_error.transition_timeout"] = word(s.Policy.TransitionTimeout, "ERROR_ACTION_")
+	return out
+}
+
+// word returns the value of an enum as a document has it.
+func word(v fmt.Stringer, prefix string) string {
+	return strings.ToLower(strings.TrimPrefix(v.String(), prefix))
+}
+
+// Lines compares two results of Checks or All, in the manner of diff.
 func Lines(old, now map[string]string) (lines []string) {
-	all := map[string]string{}
-	maps.Copy(all, old)
+	all := maps.Clone(old)
 	maps.Copy(all, now)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if v := old[name]; v != "" && v != now[name] {

@@ -130,8 +130,8 @@ A formula is true of A and false of B, and has the least possible depth. Spex ev
 both before it prints it. <tau*>(<a>F && G) says: after internal steps, up to a point where G
 holds, a is possible and leads to where F holds.
 
-Only transitions are compared. The rules, fields and timeouts in which the files differ are
-listed under "Not compared", and do not change the exit status.
+Only transitions are compared. The rules, timeouts and settings in which two specifications
+differ are listed under "Not compared", and do not change the exit status.
 
 The exit status is 0 when the systems are equivalent, 1 when they are not, 2 for a wrong
 command line, and 3 when a file cannot be read or the result is not found within the limits.`,
@@ -154,7 +154,9 @@ command line, and 3 when a file cannot be read or the result is not found within
 			return err
 		}
 		doc := reportDocument(args[0], args[1], r, o)
-		doc.NotCompared = specdiff.Lines(left.checks, right.checks)
+		if left.checks != nil && right.checks != nil {
+			doc.NotCompared = specdiff.Lines(left.checks, right.checks)
+		}
 		err = writeReport(a, flags, doc, func(w io.Writer, p cli.Painter, d drawing) { drawReport(w, p, d, doc, o) })
 		if err != nil {
 			return err

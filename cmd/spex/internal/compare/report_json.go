@@ -24,7 +24,7 @@ type reportJSON struct {
 	Formula     *formulaJSON       `json:"formula"`                // true of the left system, and false of the right one
 	Coverage    *view.CoverageJSON `json:"coverage"`               // what the right system shows of the left one
 	LeftOut     *string            `json:"left_out"`               // why parts are missing: limits, or the size of the systems
-	NotCompared []string           `json:"not_compared,omitempty"` // in `spex diff`: the rules, fields and timeouts that differ, with `-` for the left file and `+` for the right; absent if none do
+	NotCompared []string           `json:"not_compared,omitempty"` // in `spex diff` of two specifications: the rules, timeouts and settings that differ, with `-` for the left file and `+` for the right; absent if none do
 
 	// missing is the sentence about Missing, for people.
 	missing string

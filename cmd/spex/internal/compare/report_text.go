@@ -142,7 +142,7 @@ func drawReport(w io.Writer, p cli.Painter, d drawing, doc *reportJSON, o explai
 	}
 	verdict += " (" + doc.Equivalence + ")"
 	if s == cli.Good && len(doc.NotCompared) > 0 {
-		verdict, s = verdict+" in their transitions, but their rules or timeouts differ", cli.Warn
+		verdict, s = verdict+" in their transitions, but their rules, timeouts or settings differ", cli.Warn
 	}
 	if p.Markdown {
 		cli.Printf(w, "### %s\n\n", r.text(verdict))

@@ -27,7 +27,7 @@ type systemFile struct {
 	internal string
 	// notes tell how a diagram was taken.
 	notes []ltsfile.Note
-	// checks has the rules, fields and timeouts of a specification. It is nil for other files.
+	// checks has the rules, timeouts and settings of a specification. It is nil for other files.
 	checks map[string]string
 }
 
@@ -90,7 +90,7 @@ func (out *systemFile) read(o systemOptions) error {
 		if err != nil {
 			return err
 		}
-		out.System, out.internal, out.checks = s.LTS(), spec.Internal, specdiff.Checks(s)
+		out.System, out.internal, out.checks = s.LTS(), spec.Internal, specdiff.All(s)
 		return nil
 	case ".spex":
 		m, err := model.Decode(path, f)

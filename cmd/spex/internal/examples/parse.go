@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,18 +13,11 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// firstTime is the time of a first line that gives none.
-var firstTime = time.Date(2026, 3, 14, 9, 0, 0, 0, time.UTC)
-
 const headingHint = "write correct, faulty or faulty: RULE, with | between runs that stand side by side"
 
 // Parse reads the runs in a text that begins in a line of a file. The error names the file and the line.
 func Parse(file string, firstLine int, text string, s *spec.Specification) ([]*Run, error) {
-	p := parser{actions: s.Actions()}
-	for _, r := range s.Rules {
-		p.rules = append(p.rules, r.Name)
-	}
-	p.line = firstLine - 1
+	p := parser{names: namesOf(s), line: firstLine - 1}
 	for line := range strings.Lines(text + "\n\n") {
 		p.line++
 		if err := p.read(strings.TrimRight(line, "\r\n")); err != nil {
@@ -36,9 +28,9 @@ func Parse(file string, firstLine int, text string, s *spec.Specification) ([]*R
 }
 
 type parser struct {
-	actions, rules []string
-	runs           []*Run
-	line           int
+	names
+	runs []*Run
+	line int
 	// title is the comment in the line before.
 	title string
 	// open has the runs of the present heading, and firstBar the place of the first | in that heading.
@@ -49,9 +41,9 @@ type parser struct {
 // column is a run that is being read.
 type column struct {
 	*Run
-	// now is the time of the line before. dated is set if that line gave a full date.
-	now   time.Time
-	dated bool
+	// now is the time of the line before. timed is set once a line has given a time, and dated if the last such line gave a full date.
+	now          time.Time
+	timed, dated bool
 }
 
 func (p *parser) read(line string) error {
@@ -107,7 +99,7 @@ func (p *parser) readHeading(line, title string) error {
 		if err != nil {
 			return err
 		}
-		p.open = append(p.open, &column{Run: r})
+		p.open = append(p.open, &column{Run: r, now: firstTime})
 	}
 	p.firstBar = strings.Index(line, "|")
 	return nil
@@ -173,7 +165,7 @@ func (p *parser) readStep(c *column, words []word) error {
 		st.kind, st.action, err = p.kindOf(first, len(c.steps) == 0)
 	}
 	if err == nil {
-		err = st.readRest(words)
+		err = p.readRest(&st, words)
 	}
 	if err != nil {
 		return err
@@ -209,7 +201,7 @@ func (p *parser) kindOf(w word, isFirst bool) (k kind, action string, err error)
 }
 
 // readRest reads the fields and the state of a step.
-func (st *step) readRest(words []word) error {
+func (p *parser) readRest(st *step, words []word) error {
 	for i := 0; i < len(words); i++ {
 		w := words[i]
 		_, twice := st.fields[w.text]
@@ -219,11 +211,13 @@ func (st *step) readRest(words []word) error {
 		case w.is(arrow):
 			i++
 			st.state = words[i].text
-			if err := spec.CheckState("the state", st.state); err != nil {
+			if err := p.checkState(words[i]); err != nil {
 				return err
 			}
 		case w.value == nil:
 			return fmt.Errorf("%.60q is neither a field nor a state (write name=value or -> state, with quotes around a text that has a space)", w.text)
+		case !w.quoted && p.meantField(w.text) != "":
+			return fmt.Errorf("the specification has no field %.60q (did you mean %q? Otherwise put the name in quotes)", w.text, p.meantField(w.text))
 		case twice:
 			return fmt.Errorf("the field %.60q is given twice (remove one of them)", w.text)
 		default:
@@ -240,56 +234,9 @@ func (st *step) readRest(words []word) error {
 	return spec.CheckData(st.fields)
 }
 
-var (
-	// meantAsTime matches the beginnings of all forms of a time.
-	meantAsTime = regexp.MustCompile(`^(\+|\d+:|\d{4}-\d)`)
-	// noWait matches a duration of zero, which a specification cannot have.
-	noWait = regexp.MustCompile(`^0+[smhd]?$`)
-	// earliest and tooLate bound the event times of steps.
-	earliest, tooLate = time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2262, 1, 1, 0, 0, 0, 0, time.UTC)
-)
-
-// cutTime sets the time of a run to that of a line, and returns the words after the time.
-func (p *parser) cutTime(c *column, words []word) ([]word, error) {
-	isFirst, w := len(c.steps) == 0, words[0]
-	if isFirst {
-		c.now = firstTime
+func (p *parser) checkState(w word) error {
+	if w.quoted || slices.Contains(p.states, w.text) {
+		return spec.CheckState("the state", w.text)
 	}
-	if w.quoted || w.value != nil || !meantAsTime.MatchString(w.text) || slices.Contains(p.actions, w.text) {
-		return words, nil
-	}
-	at, dated := timeAfter(c.now, w.text)
-	switch {
-	case at.IsZero():
-		return nil, fmt.Errorf("%.60q is no time (write 09:30, +2d or 2026-03-14T09:30:00Z)", w.text)
-	case at.Before(earliest) || !at.Before(tooLate):
-		return nil, fmt.Errorf("%.60q is out of range (use the years from 1971 to 2261)", w.text)
-	case at.Before(c.now) && !isFirst && !(dated && c.dated):
-		return nil, fmt.Errorf("%s is before the line above, at %s (give that line a time, or write +1d for the next day)", w.text, c.now.Format(time.RFC3339))
-	}
-	c.now, c.dated = at, dated
-	return words[1:], nil
-}
-
-// timeAfter returns the time that a word means after another time, or zero. dated is set for a full date.
-func timeAfter(before time.Time, text string) (at time.Time, dated bool) {
-	if wait, isWait := strings.CutPrefix(text, "+"); isWait {
-		d, err := spec.ParseDuration(wait)
-		if noWait.MatchString(wait) {
-			return before, false
-		} else if err != nil || d <= 0 {
-			return time.Time{}, false
-		}
-		return before.Add(d), false
-	}
-	for _, layout := range []string{"15:04", time.TimeOnly} {
-		if at, err := time.Parse(time.DateOnly+" "+layout, before.Format(time.DateOnly)+" "+text); err == nil {
-			return at, false
-		}
-	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return time.Time{}, false
-	}
-	return at.UTC(), true
+	return fmt.Errorf("the specification has no state %.60q (%s; put it in quotes if that state is the fault)", w.text, wording.Instead(w.text, p.states))
 }

@@ -2,6 +2,7 @@ package examples
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -61,10 +62,14 @@ func cutWord(line, signs string) (w word, rest string, err error) {
 func cutText(line, signs string) (text, rest string, err error) {
 	ends := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(signs, r) }
 	if !strings.HasPrefix(line, `"`) {
+		text = line
 		if end := strings.IndexFunc(line, ends); end >= 0 {
-			return line[:end], line[end:], nil
+			text, rest = line[:end], line[end:]
 		}
-		return line, "", nil
+		if strayPunctuation.MatchString(text) {
+			return "", "", fmt.Errorf(`%.60s has a quote or a separator that would become a part of it (use straight double quotes, and only spaces between fields)`, text)
+		}
+		return text, rest, nil
 	}
 	quoted, err := strconv.QuotedPrefix(line)
 	if err != nil {
@@ -79,8 +84,11 @@ func cutText(line, signs string) (text, rest string, err error) {
 }
 
 var (
+	// strayPunctuation matches a text with the quotes or the separators of other languages.
+	strayPunctuation = regexp.MustCompile("^['`“”„‘’«»]|[,;]$")
+
 	plainName  = regexp.MustCompile(`^[\pL_][\pL\pN_./-]*$`)
-	plainValue = regexp.MustCompile(`^[\pL\pN_.,:/@+-]+$`)
+	plainValue = regexp.MustCompile(`^[\pL\pN_.:/@+-]+$`)
 )
 
 // written returns a name as a line has it.

@@ -23,7 +23,7 @@ func Write(in *spexv1.Instance, history []*spexv1.Step, s *spec.Specification) s
 	slices.SortFunc(history, func(a, b *spexv1.Step) int {
 		return cmp.Or(cmp.Compare(a.GetPlace(), b.GetPlace()), cmp.Compare(a.GetSeq(), b.GetSeq()))
 	})
-	w := writer{actions: s.Actions()}
+	w := writer{names: namesOf(s)}
 	fmt.Fprintf(&w, "\n# Instance %s\n%s\n", written(in.GetId()), headingOf(history, s).Heading())
 	if len(history) == 0 {
 		w.line(in.GetUpdatedAt().AsTime(), unseen, in.GetMeta(), in.GetState())
@@ -65,21 +65,18 @@ func happened(st *spexv1.Step) time.Time { return cmp.Or(st.GetEventTime(), st.G
 
 type writer struct {
 	strings.Builder
-	actions []string
+	names
 }
 
 func (w *writer) step(in *spexv1.Instance, st *spexv1.Step) {
-	action := written(st.GetAction())
+	action := knownOrQuoted(st.GetAction(), w.actions)
 	switch st.GetKind() {
 	case typesv1.StepKind_STEP_KIND_INFERRED:
 		action = ""
 	case typesv1.StepKind_STEP_KIND_RESYNCED, typesv1.StepKind_STEP_KIND_ADOPTED:
 		action = unseen
 	case typesv1.StepKind_STEP_KIND_MISSED:
-	default:
-		if !slices.Contains(w.actions, st.GetAction()) {
-			action = strconv.Quote(st.GetAction())
-		}
+		action = spec.Missed
 	}
 	if st.GetAction() != spec.Initialisation {
 		w.line(happened(st), action, st.GetData(), st.GetState())
@@ -105,7 +102,18 @@ func (w *writer) line(at time.Time, action string, fields map[string]string, sta
 		words = append(words, action)
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		words = append(words, written(name)+"="+writtenValue(fields[name]))
+		field := written(name)
+		if w.meantField(name) != "" {
+			field = strconv.Quote(name)
+		}
+		words = append(words, field+"="+writtenValue(fields[name]))
 	}
-	fmt.Fprintln(w, strings.Join(words, " "), arrow, written(state))
+	fmt.Fprintln(w, strings.Join(words, " "), arrow, knownOrQuoted(state, w.states))
+}
+
+func knownOrQuoted(name string, known []string) string {
+	if slices.Contains(known, name) {
+		return written(name)
+	}
+	return strconv.Quote(name)
 }

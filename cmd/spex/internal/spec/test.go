@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/examples"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/junit"
 )
 
@@ -39,17 +40,13 @@ The exit status is 1 if a run fails, and 3 if a file is malformed or has no run.
 		Example: "  spex spec test order.yaml\n  spex spec test order.yaml incidents.trace --junit spex.xml\n  spex spec test specs/*.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			suites, err := readSuites(a, args)
-			if err != nil {
-				return err
+			if report == inputs.Stdio || isInput(report) || slices.Contains(args, report) {
+				return cli.Usagef("--junit would overwrite %s: name a file such as spex.xml", report)
 			}
-			var out []testedJSON
-			for _, s := range suites {
-				one, err := s.play()
-				if err != nil {
-					return err
-				}
-				out = append(out, one)
+			out, err := playFiles(a, args)
+			if err != nil { // the report of an earlier run must not pass for this one
+				unread := junit.Case{Class: "spex", Name: "the examples can be read", Result: junit.Failed, Message: err.Error()}
+				return errors.Join(err, junit.Write(report, []junit.Case{unread}))
 			}
 			shown := a.Emit(out, func(w io.Writer, p cli.Painter) { drawTested(w, p, out) })
 			if err := errors.Join(shown, junit.Write(report, junitCases(out))); err != nil {
@@ -92,6 +89,21 @@ type runFindingJSON struct {
 	Kind        string `json:"kind"`        // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, or `not_checked` for a refused step
 	Rule        string `json:"rule"`        // empty for transitions and timeouts
 	Explanation string `json:"explanation"` // human-readable
+}
+
+func playFiles(a *cli.App, files []string) (out []testedJSON, err error) {
+	suites, err := readSuites(a, files)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range suites {
+		one, err := s.play()
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, one)
+	}
+	return out, nil
 }
 
 func (s *suite) play() (testedJSON, error) {

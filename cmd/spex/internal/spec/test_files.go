@@ -38,12 +38,21 @@ func besideSpec(file string) string {
 	return strings.TrimSuffix(file, filepath.Ext(file)) + examplesEnding
 }
 
+func isSpec(file string) bool {
+	return inputs.NamesSpec(file) || strings.EqualFold(filepath.Ext(file), ".json")
+}
+
+// isInput reports whether a file has the name of one that the command reads.
+func isInput(file string) bool {
+	return isSpec(file) || inputs.IsMarkdown(file) || filepath.Ext(file) == examplesEnding
+}
+
 // readSuites reads all files before a run is played, so that a malformed one leaves no partial result.
 func readSuites(a *cli.App, args []string) (suites []*suite, err error) {
 	var specs, pages, others []string
 	for _, file := range args {
 		switch {
-		case inputs.NamesSpec(file), strings.EqualFold(filepath.Ext(file), ".json"):
+		case isSpec(file):
 			specs = append(specs, file)
 		case inputs.IsMarkdown(file):
 			pages = append(pages, file)

@@ -44,7 +44,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 				l.deadline(r, code[i], steps)
 			}
 		}
-		for _, in := range code[i] {
+		for _, in := range rules.Instructions(code[i]) {
 			delete(unused, in.Field)
 		}
 		for _, field := range slices.Concat(r.Per, r.ForEvery) {
@@ -129,6 +129,9 @@ func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
 	for i, in := range code {
 		switch rest := code[i+1:]; {
 		case in.Action != r.Actions[0]:
+		case len(in.Term) > 0 && !reads(code, "data"):
+			l.add(spec.Warning, "SUM_WITHOUT_OWN_STEP", "a sum has only earlier steps: add its term to it", "rule %q does not look at the %q that it checks", r.Name, in.Action)
+			return
 		case in.Op == "sum" && !slices.ContainsFunc(code, func(o *typesv1.Instruction) bool { return o.Op == "data" }):
 			l.add(spec.Warning, "SUM_WITHOUT_OWN_STEP", fmt.Sprintf("a sum has only earlier steps: add data.%s to it", in.Field),
 				"rule %q does not look at the %q of the %q that it checks", r.Name, in.Field, in.Action)
@@ -155,6 +158,9 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 			continue
 		}
 		done[in.Action] = true
+		if !mayBeUncheckedWithout(r, code, in.Action) {
+			continue
+		}
 		possible, _ := l.explore([]string{l.initial}, []string{in.Action}, rules.ByState(code))
 		if i := slices.IndexFunc(r.Actions, func(a string) bool { return possible[a] || a == spec.Initialisation }); i >= 0 {
 			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with count[%q] == 0 ||", in.Action),

@@ -78,6 +78,17 @@ func alwaysHolds(code []*typesv1.Instruction) bool {
 	return rules.NewForecaster(code, false).Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
 }
 
+// mayBeUncheckedWithout reports whether a rule may be unchecked if no step with an action has come.
+func mayBeUncheckedWithout(r spec.Rule, code []*typesv1.Instruction, action string) bool {
+	earlier := func(counted string) (least, most int) {
+		if counted == action {
+			return 0, 0
+		}
+		return 0, math.MaxInt
+	}
+	return rules.NewForecaster(code, r.Require == "").Outlook(rules.Facts{Earlier: earlier})&rules.MayBeUnchecked != 0
+}
+
 // resultsAt returns the results that a rule may have at the steps with an action, or only at the first such step of an instance.
 func (l *linter) resultsAt(f *rules.Forecaster, r spec.Rule, code []*typesv1.Instruction, action string, onlyFirst bool) (results rules.Outlook) {
 	if action == spec.Initialisation {

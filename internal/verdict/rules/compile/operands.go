@@ -40,6 +40,9 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 	if path[0] == "last" && len(path) == 2 {
 		return c.previous(path[1], e)
 	}
+	if len(path) == 2 && path[0] == "sum" && c.fields[path[1]] != 0 {
+		return nil, c.fail("write "+form, "cannot use %s", c.show(e))
+	}
 	in := &typesv1.Instruction{Op: path[0]}
 	if len(path) > 1 && strings.Contains(form, "ACTION") {
 		if in.Action = path[1]; in.Action != spec.Initialisation && !slices.Contains(c.actions, in.Action) {

@@ -18,7 +18,7 @@ const (
 	duration = typesv1.DataType_DATA_TYPE_DURATION
 	boolean  = typesv1.DataType_DATA_TYPE_BOOL
 
-	languageHint = "rules have + - *, comparisons, && || !, ? :, in [...], has(), math.abs(), duration() and timestamp()"
+	languageHint = "rules have + - *, comparisons, && || !, ? :, in [...], has(), sum(), math.abs(), math.round(), duration() and timestamp()"
 	durationHint = `write a duration like duration("5m")`
 	timeHint     = `write a time like timestamp("2026-03-14T09:00:00Z")`
 )
@@ -59,8 +59,10 @@ func (c *compiler) expression(e ast.Expr) (dataType, error) {
 		return c.conditional(args[0], args[1], args[2])
 	case "abs":
 		return c.abs(e.AsCall())
-	case "round", "floor", "ceil", "trunc":
-		return 0, c.fail("allow for rounding with math.abs(a - b) <= 0.005", "calls the unknown function %q", name)
+	case "round", "floor", "ceil":
+		return number, c.rounding(name, e.AsCall())
+	case "sum":
+		return c.sumOf(e.AsCall())
 	case "min", "max", "least", "greatest":
 		return 0, c.fail("write the lesser of two values as (a < b ? a : b)", "calls the unknown function %q", name)
 	case "all", "exists":
@@ -118,14 +120,6 @@ func (c *compiler) conditional(condition, a, b ast.Expr) (dataType, error) {
 	}
 	c.emit(&typesv1.Instruction{Op: "?:"})
 	return first, nil
-}
-
-// abs emits math.abs(x), which may leave out its first word.
-func (c *compiler) abs(call ast.CallExpr) (dataType, error) {
-	if len(call.Args()) != 1 || call.IsMemberFunction() && call.Target().AsIdent() != "math" {
-		return 0, c.fail("write math.abs(a - b)", "applies abs to something else than one value")
-	}
-	return c.unary("abs", "math.abs", call.Args()[0], number, duration)
 }
 
 // arithmetic has the type of each sum, difference and product.

@@ -20,8 +20,9 @@ const releasedLanguage = "testdata/released_language.txt"
 
 // laterFields has the level of each field and type that came after feature.Rules, by its line in the list.
 var laterFields = map[string]uint32{
-	"field spex.types.v1.Rule.when":      feature.When,
-	"field spex.types.v1.Rule.for_every": rules.Level(&typesv1.Rule{ForEvery: []string{"key"}}),
+	"field spex.types.v1.Rule.when":        feature.When,
+	"field spex.types.v1.Rule.for_every":   rules.Level(&typesv1.Rule{ForEvery: []string{"key"}}),
+	"field spex.types.v1.Instruction.term": rules.Level(&typesv1.Rule{Program: []*typesv1.Instruction{{Op: "sum", Term: []*typesv1.Instruction{{Op: "data"}}}}}),
 }
 
 // A released build takes a rule that it cannot read for unchecked, while a later build judges it: replicas would differ.
@@ -78,7 +79,8 @@ func candidates() []string {
 	types := []string{"text", "number", "instant", "duration", "bool"}
 	list := []string{"time", "state", "count.pay", "last.pay.time"}
 	for _, a := range types {
-		for _, form := range []string{"data.%s", "meta.%s", "sum.pay.%s", "last.pay.%s", "last.%s", "math.abs(data.%s)", "!data.%s", "-data.%s", "has(data.%s)", "has(sum.pay.%s)",
+		for _, form := range []string{"data.%s", "meta.%s", "sum.pay.%s", "last.pay.%s", "last.%s", "math.abs(data.%s)", "math.round(data.%s)", "sum(pay, data.%s)",
+			"!data.%s", "-data.%s", "has(data.%s)", "has(sum.pay.%s)",
 			"size(data.%s)", "string(data.%s)", "int(data.%s)", "duration(data.%s)", "timestamp(data.%s)", "data.bool ? data.%s : data.%[1]s"} {
 			list = append(list, fmt.Sprintf(form, a))
 		}

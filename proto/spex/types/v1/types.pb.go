@@ -2179,15 +2179,17 @@ func (x *Rule) GetForEvery() []string {
 type Instruction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An operand: "const", "data", "meta", "time", "state", "count", "sum", "last", "last_time" or "previous". An operator with one
-	// operand: "has", "!", "neg", "abs" or "in". With two: "+", "-", "*", "==", "!=", "<", "<=", ">", ">=", "&&" or "||". With three: "?:".
-	// The program of a rule with when ends with "when", whose operands are that condition, and require or within.
+	// operand: "has", "!", "neg", "abs", "round", "floor", "ceil" or "in". With two: "+", "-", "*", "==", "!=", "<", "<=", ">", ">=", "&&"
+	// or "||". With three: "?:". The program of a rule with when ends with "when", whose operands are that condition, and require or within.
 	Op string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
 	// The type of an operand, or of the list of "in".
 	Type   DataType `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
 	Action string   `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	Field  string   `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
-	// The value of "const", or the list of "in", written as in the data of a step.
-	Literals      []string `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
+	// The value of "const", the list of "in", or the digits that a rounding keeps, written as in the data of a step.
+	Literals []string `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
+	// For a "sum" without a field: the program of what each step adds. It needs feature level 11.
+	Term          []*Instruction `protobuf:"bytes,6,rep,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2253,6 +2255,13 @@ func (x *Instruction) GetField() string {
 func (x *Instruction) GetLiterals() []string {
 	if x != nil {
 		return x.Literals
+	}
+	return nil
+}
+
+func (x *Instruction) GetTerm() []*Instruction {
+	if x != nil {
+		return x.Term
 	}
 	return nil
 }
@@ -4458,13 +4467,14 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\x12\x12\n" +
 	"\x04when\x18\t \x01(\tR\x04when\x12\x1b\n" +
 	"\tfor_every\x18\n" +
-	" \x03(\tR\bforEvery\"\x94\x01\n" +
+	" \x03(\tR\bforEvery\"\xc4\x01\n" +
 	"\vInstruction\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x92\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\x12.\n" +
+	"\x04term\x18\x06 \x03(\v2\x1a.spex.types.v1.InstructionR\x04term\"\x92\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -4934,41 +4944,42 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	53, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	2,  // 25: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	53, // 26: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	54, // 27: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 28: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	9,  // 29: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	30, // 30: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
-	54, // 31: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 32: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	54, // 33: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	54, // 34: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 35: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	24, // 36: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 37: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 38: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 39: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 40: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	39, // 41: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	43, // 42: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	52, // 43: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	54, // 44: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 45: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 46: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 47: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 48: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 49: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 50: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 51: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	54, // 52: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	54, // 53: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	54, // 54: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	28, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.Instruction
+	2,  // 26: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	53, // 27: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	54, // 28: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 29: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	9,  // 30: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
+	30, // 31: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	54, // 32: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	19, // 33: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	54, // 34: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	54, // 35: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	19, // 36: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	24, // 37: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 38: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 39: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	19, // 40: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	19, // 41: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	39, // 42: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	43, // 43: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	52, // 44: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	54, // 45: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 46: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 47: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	19, // 48: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 49: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 50: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 51: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 52: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	54, // 53: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	54, // 54: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	54, // 55: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
