@@ -1,10 +1,8 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
-	"strings"
+	"maps"
 
 	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -39,24 +37,7 @@ func firstRemarks(list []string) []string {
 // settingsInWords is specdiff.Checks with the actions that keep the state, and with the retention.
 func settingsInWords(s *spec.Specification) map[string]string {
 	out := specdiff.Checks(s)
-	addStays(out, "", s.Stays)
-	for _, p := range s.Parts {
-		addStays(out, fmt.Sprintf(" of part %q", p.Name), p.Stays)
-	}
+	maps.Copy(out, specdiff.Stays(s))
 	out["prune_timeout"] = migration.Retention(s.Proto())
 	return out
-}
-
-// addStays adds the actions of the stays of one system to the result of settingsInWords.
-func addStays(out map[string]string, of string, stays []spec.Stay) {
-	states := map[string][]string{}
-	for _, stay := range stays {
-		for _, action := range stay.Actions {
-			states[action] = append(states[action], stay.States...)
-		}
-	}
-	for action, in := range states {
-		slices.Sort(in)
-		out[fmt.Sprintf("action %q%s", action, of)] = "keeps the state in " + cmp.Or(strings.Join(in, ", "), "any state")
-	}
 }

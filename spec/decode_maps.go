@@ -50,6 +50,8 @@ func (p *parser) fields(what string, n *yaml.Node, known []string, read entryRea
 		hint := "known fields: " + strings.Join(known, ", ")
 		if near := wording.Suggest(name, known); near != "" {
 			hint = "did you mean " + near + "?"
+		} else if strings.Contains(name, ")") { // the rest of a call
+			hint = "within braces, YAML ends a value at a comma: put the expression in single quotes"
 		} else if n == p.root && value.Anchor != "" {
 			hint = "begin its name with x- if it only holds an anchor"
 		}

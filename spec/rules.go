@@ -154,7 +154,7 @@ func (s *Specification) validateRules() error {
 		switch v {
 		case Initialisation:
 			return nil
-		case "__initialization__", "__init__":
+		case "__initialization__", "__init__", "init":
 			if !slices.Contains(actions, v) {
 				return malformed(field, "is the unknown action "+quote(v), "write "+Initialisation)
 			}

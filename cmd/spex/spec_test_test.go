@@ -88,14 +88,15 @@ func TestSpecTest(t *testing.T) {
 	s.write("stock.trace", "# nothing yet\n")
 	s.says("spec test stock.yaml", cli.ExitFailed, "stock.trace:1: there is no run")
 	s.write("stock.trace", "\ufeff"+strings.ReplaceAll(stockRuns, "\n", "\r\n"))
-	s.says("spec test stock.yaml", 0, "ok stock.trace:2: faulty: picked (One wrong pick) line 4: Step 3", "!line 5", "2 runs passed. No example breaks: empty.")
+	s.says("spec test stock.yaml", 0, "ok stock.trace:2:2: faulty: picked (One wrong pick) line 4: Step 3", "!line 5", "2 runs passed. No example breaks: empty.")
+	s.says("spec test stock.yaml --strict", cli.ExitNo, "no example breaks 1 rule")
 	s.says("spec test stock.trace", cli.ExitUsage, "needs its specification")
 
 	s.write("more.txt", "faulty: empty\ncount item=a left=1\nshelve item=b left=2\naudit\n\ncorrect\ncount item=a left=1\npick item=a left=1\n")
 	s.says("spec test more.txt stock.yaml --junit out/spex.xml", cli.ExitNo, "!stock.trace", `breaks rule "empty" for item "a" and item "b", which requires last.left == 0: for item "a", 1 == 0 is false.`,
-		`FAIL more.txt:6: correct: a rule was not checked line 8: Rule "picked" was not checked`, "1 run passed, 1 failed. No example breaks: picked.", "1 of 2 runs failed")
+		`FAIL more.txt:6:1: correct: a rule was not checked line 8: Rule "picked" was not checked`, "1 run passed, 1 failed. No example breaks: picked.", "1 of 2 runs failed")
 	report, err := os.ReadFile("out/spex.xml")
-	for _, want := range []string{`tests="3" failures="1" skipped="1"`, `<testcase classname="spex.stock" name="more.txt:6: correct">`, `<failure message="a rule was not checked&#xA;line 8: `} {
+	for _, want := range []string{`tests="3" failures="1" skipped="1"`, `<testcase classname="spex.stock" name="more.txt:6:1: correct">`, `<failure message="a rule was not checked&#xA;line 8: `} {
 		if !strings.Contains(string(report), want) {
 			t.Errorf("want %s in %s, %v", want, report, err)
 		}
@@ -111,11 +112,11 @@ func TestSpecTest(t *testing.T) {
 
 	s.write("learns.yaml", "name: learns\ntransitions: [[a, go, b]]\n")
 	s.write("learns.trace", "correct | faulty\ngo | go\n| go\n")
-	s.says("spec test learns.trace learns.yaml stock.trace stock.yaml", 0, "there is no line model", "ok learns.trace:1: faulty line 3:", "ok stock.trace:2: correct")
+	s.says("spec test learns.trace learns.yaml stock.trace stock.yaml", 0, "there is no line model", "ok learns.trace:1:2: faulty line 3:", "ok stock.trace:2:1: correct")
 
 	s.write("page.md", "# Stock\n\n```trace\n"+stockRuns+"```\n")
 	s.says("spec test page.md", cli.ExitFailed, "page.md:4: no specification stands above")
-	s.says("spec test stock.yaml page.md", 0, "ok page.md:5: correct", "!stock.trace")
+	s.says("spec test stock.yaml page.md", 0, "ok page.md:5:1: correct", "!stock.trace")
 	s.write("page.md", "# Stock\n\n```yaml\n"+strings.Replace(stockSpec, "last.left ==", "last.lft ==", 1)+"```\n\n```trace\n"+stockRuns+"```\n")
 	s.says("spec test page.md", cli.ExitFailed, "page.md:14:", `undeclared field "lft"`)
 }
@@ -175,6 +176,9 @@ func TestDiffNamesWhatItLeavesOut(t *testing.T) {
 	s.says("diff a.yaml b.yaml", 0, "are equivalent (branching) in their transitions, but their rules, timeouts or settings differ", "Not compared: - only in a.yaml, + only in b.yaml",
 		`- rule "empty": audit, for every item, requires last.left == 0 + rule "empty": audit, per item,`, `- timeout in "new": 1h + timeout in "new": 2h`, "!picked")
 	s.says("diff a.yaml b.yaml -o json", 0, `"holds": true`, `"not_compared": [ "- rule`)
+	s.write("loop.yaml", "name: s\ntransition_timeout: 1d\ntransitions: [[a, go, b], [a, wait, a]]\n")
+	s.write("stay.yaml", "name: s\ntransition_timeout: 1d\ntransitions: [[a, go, b], {action: wait, in: [a]}]\n")
+	s.says("diff loop.yaml stay.yaml", 0, `+ action "wait": keeps the state in a`)
 	s.write("c.yaml", "name: stock\ntransitions: [[new, count, open]]\n")
 	s.says("diff a.yaml c.yaml --explain none", cli.ExitNo, "are not equivalent", `- rule "picked"`, "- model: specification + model: learned")
 }

@@ -43,12 +43,14 @@ func (c *check) requireEvery(r *rule) *cause {
 	}
 	known := c.keysOf(r, prefix)
 	var broken *typesv1.Finding
+	checkedAny := false
 	for _, key := range known.sorted() {
 		m := known.memoryOf(key)
 		v := c.holdsFor(r, m)
 		why = cmp.Or(why, v.unknown)
 		if v.unknown == nil && r.selects(c.Step, m.values) == truth(true) {
 			c.weigh(r, m.values)
+			checkedAny = true
 		}
 		if v != truth(false) {
 			continue
@@ -68,7 +70,7 @@ func (c *check) requireEvery(r *rule) *cause {
 	if why == nil {
 		why = known.doubtOthers()
 	}
-	if why == nil {
+	if why == nil && checkedAny {
 		c.passed |= r.bit()
 	}
 	return why

@@ -63,6 +63,7 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		if filled, ok := r.withValues(f.Values); ok {
 			filled = first + filled
 			f.Explanation += fmt.Sprintf(", which requires %s%s: %s is false", strings.Join(strings.Fields(r.Require), " "), r.condition(), filled)
+			f.Explanation += r.workedOut(f.Values)
 		}
 		f.Explanation += "."
 	}

@@ -82,6 +82,44 @@ func (p *program) withValues(values []string) (text string, ok bool) {
 	return filled.text, enough && len(values) == 0
 }
 
+// workedOut returns the two sides of a comparison with products, for the values of a finding, as the end of a sentence. It returns ""
+// for any other expression, whose sides a reader can work out.
+func (p *program) workedOut(values []string) string {
+	code := slices.Clone(p.code)
+	last := len(code) - 1
+	multiplies := func(in instruction) bool { return in.Op == "*" }
+	hasTime := func(in instruction) bool {
+		return in.Type == typesv1.DataType_DATA_TYPE_TIME || in.Type == typesv1.DataType_DATA_TYPE_DURATION
+	}
+	compares := func(in instruction) bool { return in.operands == 2 && looseness[in.Op] == looseness["=="] }
+	if !compares(code[last]) || !slices.ContainsFunc(code, multiplies) || slices.ContainsFunc(code, hasTime) {
+		return ""
+	}
+	second := beginning(code[:last])
+	if !isNumber(treeOf(code[:second])) {
+		return ""
+	}
+	if _, _, fits := falseFor(code, values, func(_ *typesv1.Instruction, v value) value { return v }); !fits {
+		return ""
+	}
+	a, b := evaluate(code[:second], nil, nil, nil), evaluate(code[second:last], nil, nil, nil)
+	if a.unknown != nil || b.unknown != nil {
+		return ""
+	}
+	return " (" + a.n.decimal() + " " + code[last].Op + " " + b.n.decimal() + ")"
+}
+
+// isNumber reports whether an expression without times and durations is a number.
+func isNumber(n *node) bool {
+	switch n.Op {
+	case "+", "-", "*", "neg", "abs":
+		return true
+	case "?:":
+		return isNumber(n.args[1])
+	}
+	return n.Op != "in" && n.Type == typesv1.DataType_DATA_TYPE_NUMBER
+}
+
 func literals(t typesv1.DataType, values []string) string {
 	values = slices.Clone(values)
 	for i, v := range values {

@@ -42,6 +42,9 @@ func Checks(s *spec.Specification) map[string]string {
 // All is Checks with the other timeouts, and with the settings that decide whether a step or a timeout is rejected.
 func All(s *spec.Specification) map[string]string {
 	out := Checks(s)
+	if s.TransitionTimeout > 0 { // a loop restarts that time, and an action that keeps the state does not
+		maps.Copy(out, Stays(s))
+	}
 	out["model"] = word(s.FirstModel, "FIRST_MODEL_")
 	out["timeout_in_terminal_states"] = strconv.FormatBool(s.TimeoutInTerminalStates)
 	out["cause_timeout"] = spec.FormatDuration(s.CauseTimeout)
@@ -90,4 +93,28 @@ func ruleInWords(r spec.Rule) string {
 		words += " expects " + strings.Join(r.Expect, " or ") + " within "
 	}
 	return words + strings.ReplaceAll(cmp.Or(r.Require, r.Within), "\n", " ")
+}
+
+// Stays describes each action that keeps the state, in the manner of Checks.
+func Stays(s *spec.Specification) map[string]string {
+	out := map[string]string{}
+	addStays(out, "", s.Stays)
+	for _, p := range s.Parts {
+		addStays(out, fmt.Sprintf(" of part %q", p.Name), p.Stays)
+	}
+	return out
+}
+
+// addStays adds the actions of the stays of one system to the result of Stays.
+func addStays(out map[string]string, of string, stays []spec.Stay) {
+	states := map[string][]string{}
+	for _, stay := range stays {
+		for _, action := range stay.Actions {
+			states[action] = append(states[action], stay.States...)
+		}
+	}
+	for action, in := range states {
+		slices.Sort(in)
+		out[fmt.Sprintf("action %q%s", action, of)] = "keeps the state in " + cmp.Or(strings.Join(in, ", "), "any state")
+	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// names has those of a specification. A run may use others, since that can be its fault. But it must put them in quotes, or a typing
-// error could make a faulty run pass.
+// names has those of a specification. A run may use other actions and states, since that can be its fault. But it must put
+// them in quotes, or a typing error could make a faulty run pass.
 type names struct {
 	actions, states, fields, rules []string
 }
@@ -22,8 +22,7 @@ func namesOf(s *spec.Specification) names {
 	return n
 }
 
-// meantField returns the declared field of which a name may be a misspelling, or "". Other undeclared fields need no quotes: a step may
-// have any.
+// meantField returns the declared field of which a name may be a misspelling, or "".
 func (n names) meantField(name string) string {
 	if slices.Contains(n.fields, name) {
 		return ""

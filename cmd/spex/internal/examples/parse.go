@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-const headingHint = "write correct, faulty or faulty: RULE, with | between runs that stand side by side"
+const headingHint = "write correct, faulty or faulty: RULE, with | between runs that stand side by side, and no empty line within a run"
 
 // Parse reads the runs in a text that begins in a line of a file. The error names the file and the line.
 func Parse(file string, firstLine int, text string, s *spec.Specification) ([]*Run, error) {
@@ -85,7 +85,7 @@ func (p *parser) readHeading(line, title string) error {
 		return err
 	}
 	for _, words := range columns {
-		r := &Run{Line: p.line, Title: title}
+		r := &Run{Line: p.line, Column: len(p.open) + 1, Title: title}
 		switch {
 		case len(words) == 1 && words[0].is(correct):
 		case len(words) == 1 && words[0].is(faulty):
@@ -94,7 +94,7 @@ func (p *parser) readHeading(line, title string) error {
 			r.Faulty = true
 			r.Breaks, err = p.ruleNames(words[2:])
 		default:
-			err = fmt.Errorf("%.60q is no heading, and an empty line ends the runs before it (%s)", strings.TrimSpace(line), headingHint)
+			err = fmt.Errorf("%.60q is no heading (%s)", strings.TrimSpace(line), headingHint)
 		}
 		if err != nil {
 			return err
@@ -216,12 +216,13 @@ func (p *parser) readRest(st *step, words []word) error {
 			}
 		case w.value == nil:
 			return fmt.Errorf("%.60q is neither a field nor a state (write name=value or -> state, with quotes around a text that has a space)", w.text)
-		case !w.quoted && p.meantField(w.text) != "":
-			return fmt.Errorf("the specification has no field %.60q (did you mean %q? Otherwise put the name in quotes)", w.text, p.meantField(w.text))
 		case twice:
 			return fmt.Errorf("the field %.60q is given twice (remove one of them)", w.text)
 		default:
 			st.fields[w.text] = *w.value
+			if meant := p.meantField(w.text); meant != "" && !w.quoted {
+				st.slips = append(st.slips, slip{w.text, meant})
+			}
 		}
 	}
 	needsState := st.kind != begins && st.action == "" || st.action == spec.Missed

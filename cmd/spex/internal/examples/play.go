@@ -78,7 +78,9 @@ func (p *Player) Play(r *Run) Result {
 	}
 	broken := res.Broken()
 	intact := slices.DeleteFunc(slices.Clone(r.Breaks), func(name string) bool { return slices.Contains(broken, name) })
-	switch {
+	switch slipped := p.decisiveSlip(r, res.Findings); {
+	case slipped != "":
+		res.Problem = slipped
 	case has(Refused):
 		res.Problem = "Spex refuses a step"
 	case has(Unchecked):
@@ -104,6 +106,27 @@ func (p *Player) failsOnlyAfterItsEnd(r *Run) bool {
 	stopped := *r
 	stopped.end = r.steps[len(r.steps)-1].at
 	return r.end.IsZero() && len(p.judge(&stopped)) == 0
+}
+
+// decisiveSlip names a field that seems misspelt, if the run has other findings once its slips are corrected. Otherwise it returns "".
+func (p *Player) decisiveSlip(r *Run, found []Finding) (problem string) {
+	corrected := *r
+	corrected.steps = slices.Clone(r.steps)
+	for i, st := range r.steps {
+		for _, s := range st.slips {
+			if _, hasBoth := st.fields[s.meant]; hasBoth {
+				continue
+			}
+			corrected.steps[i].fields = maps.Clone(corrected.steps[i].fields)
+			corrected.steps[i].fields[s.meant] = st.fields[s.written]
+			problem = cmp.Or(problem, fmt.Sprintf("line %d has the undeclared field %q: did you mean %q? Otherwise put the name in quotes", st.line, s.written, s.meant))
+		}
+	}
+	alike := func(a, b Finding) bool { return a.Line == b.Line && a.Kind == b.Kind && a.Rule == b.Rule }
+	if problem == "" || slices.EqualFunc(found, p.judge(&corrected), alike) {
+		return ""
+	}
+	return problem
 }
 
 // lineField is a field that tells the line of a step. A line need not store exactly one step, so the numbers of steps do not.

@@ -18,9 +18,9 @@ const (
 
 // Run is one example.
 type Run struct {
-	// Line is that of the heading, and Title the comment above it.
-	Line  int
-	Title string
+	// Line is that of the heading, and Column the place of the run in it, from 1. Title is the comment above the heading.
+	Line, Column int
+	Title        string
 	// Faulty is set if the run must have a deviation. Breaks has the rules that it must break.
 	Faulty bool
 	Breaks []string
@@ -53,7 +53,11 @@ type step struct {
 	action, state string
 	// fields is the metadata in the first step, and otherwise the data.
 	fields map[string]string
+	slips  []slip
 }
+
+// slip is an undeclared field whose name is nearly that of a declared one.
+type slip struct{ written, meant string }
 
 type kind int
 

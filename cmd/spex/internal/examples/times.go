@@ -29,6 +29,7 @@ func (p *parser) cutTime(c *column, words []word) ([]word, error) {
 		return words, nil
 	}
 	at, dated := timeAfter(c.now, w.text)
+	mayBeSkew := dated && c.dated && c.now.Sub(at) <= spec.MaxClockTolerance
 	switch {
 	case at.IsZero():
 		return nil, fmt.Errorf("%.60q is no time (write 09:30, +2d or 2026-03-14T09:30:00Z)", w.text)
@@ -38,8 +39,8 @@ func (p *parser) cutTime(c *column, words []word) ([]word, error) {
 		for i := range c.steps {
 			c.steps[i].at = at
 		}
-	case at.Before(c.now) && !(dated && c.dated):
-		return nil, fmt.Errorf("%s is before the line above, at %s (write +1d for the next day, or give both lines a full date)", w.text, c.now.Format(time.RFC3339))
+	case at.Before(c.now) && !mayBeSkew:
+		return nil, fmt.Errorf("%s is before the line above, at %s (put the lines in order, or write +1d for the next day)", w.text, c.now.Format(time.RFC3339))
 	}
 	c.now, c.timed, c.dated = at, true, dated
 	return words[1:], nil

@@ -17,6 +17,7 @@ import (
 
 func newSpecTestCommand(a *cli.App) *cobra.Command {
 	var report string
+	var strict bool
 	cmd := &cobra.Command{
 		Use:   "test FILE...",
 		Short: "Play correct and faulty runs against a specification, without a server",
@@ -52,14 +53,27 @@ The exit status is 1 if a run fails, and 3 if a file is malformed or has no run.
 			if err := errors.Join(shown, junit.Write(report, junitCases(out))); err != nil {
 				return err
 			}
-			if runs, failed := countRuns(out...); failed > 0 {
-				return cli.AnswerNo("%d of %s failed", failed, cli.Plural(runs, "run"))
-			}
-			return nil
+			return testOutcome(out, strict)
 		},
 	}
 	cmd.Flags().StringVar(&report, "junit", "", "also write the result to this `file`, as JUnit XML")
+	cmd.Flags().BoolVar(&strict, "strict", false, "exit with status 1 also if no example breaks some rule")
 	return cmd
+}
+
+// testOutcome returns an error if the exit status must not be 0.
+func testOutcome(all []testedJSON, strict bool) error {
+	if runs, failed := countRuns(all...); failed > 0 {
+		return cli.AnswerNo("%d of %s failed", failed, cli.Plural(runs, "run"))
+	}
+	unbroken := 0
+	for _, t := range all {
+		unbroken += len(t.UnbrokenRules)
+	}
+	if strict && unbroken > 0 {
+		return cli.AnswerNo("no example breaks %s", cli.Plural(unbroken, "rule"))
+	}
+	return nil
 }
 
 // testedJSON is the result of the examples of one specification.
@@ -75,6 +89,7 @@ type testedJSON struct {
 type runJSON struct {
 	File     string           `json:"file"`     // the file of examples
 	Line     int              `json:"line"`     // the line of the heading
+	Column   int              `json:"column"`   // the place of the run in that line, from 1
 	Heading  string           `json:"heading"`  // such as `correct` or `faulty: covered`
 	Title    string           `json:"title"`    // the comment above the heading, or empty
 	Passed   bool             `json:"passed"`   // Spex has found what the heading says
@@ -116,7 +131,7 @@ func (s *suite) play() (testedJSON, error) {
 	for _, r := range s.runs {
 		res := player.Play(r.Run)
 		out.Runs = append(out.Runs, runJSON{
-			File: r.file, Line: r.Line, Heading: r.Heading(), Title: r.Title, Passed: res.Problem == "", Problem: res.Problem, Note: res.Note,
+			File: r.file, Line: r.Line, Column: r.Column, Heading: r.Heading(), Title: r.Title, Passed: res.Problem == "", Problem: res.Problem, Note: res.Note,
 			Findings: cli.MapSlice(res.Findings, func(f examples.Finding) runFindingJSON { return runFindingJSON(f) }),
 		})
 		if res.Problem == "" {
@@ -145,7 +160,7 @@ func countRuns(all ...testedJSON) (runs, failed int) {
 
 // name tells a run from the others.
 func (r runJSON) name() string {
-	name := fmt.Sprintf("%s:%d: %s", r.File, r.Line, r.Heading)
+	name := fmt.Sprintf("%s:%d:%d: %s", r.File, r.Line, r.Column, r.Heading)
 	if r.Title != "" {
 		name += " (" + r.Title + ")"
 	}

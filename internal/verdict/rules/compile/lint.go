@@ -36,6 +36,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 			l.condition(r, code[i])
 			l.ownStep(r, code[i])
 			l.closingStep(r, code[i])
+			l.laterStep(r, code[i])
 		default:
 			if r.When != "" {
 				l.unguardedLast(r, code[i])
@@ -102,10 +103,7 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
 	for _, action := range r.Actions {
 		counted := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action == action })
-		repeats := slices.ContainsFunc(l.paths.with[action], func(t spec.Transition) bool {
-			_, most := l.paths.before(t.From, action)
-			return most > 0
-		})
+		repeats := l.paths.mayPrecede(action, action)
 		onlyKeyed := len(r.Per) > 0 && len(r.ForEvery) == 0 && rules.MayMeanEvery(&typesv1.Rule{Actions: r.Actions, Program: code}, action)
 		switch {
 		case len(r.ForEvery) > 0 && counted:

@@ -78,6 +78,17 @@ func alwaysHolds(code []*typesv1.Instruction) bool {
 	return rules.NewForecaster(code, false).Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
 }
 
+// laterStep reports a sum of steps that can only follow those that a rule checks. A count of such steps may be there to forbid them.
+func (l *linter) laterStep(r spec.Rule, code []*typesv1.Instruction) {
+	for _, in := range code {
+		if in.Op == "sum" && !slices.ContainsFunc(r.Actions, func(action string) bool { return action == in.Action || l.paths.mayPrecede(in.Action, action) }) {
+			l.add(spec.Note, "TOTAL_OF_LATER_STEP", "a sum has only earlier steps: check the rule at the later one",
+				"rule %q sums %q, which cannot come before %s", r.Name, in.Action, wording.List(r.Actions, "or"))
+			return
+		}
+	}
+}
+
 // mayBeUncheckedWithout reports whether a rule may be unchecked if no step with an action has come.
 func mayBeUncheckedWithout(r spec.Rule, code []*typesv1.Instruction, action string) bool {
 	earlier := func(counted string) (least, most int) {

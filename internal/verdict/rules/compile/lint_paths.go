@@ -56,6 +56,14 @@ func (p *paths) goesOnUnseen(state string) bool {
 	return slices.ContainsFunc(p.with[spec.Internal], func(t spec.Transition) bool { return t.From == state })
 }
 
+// mayPrecede reports whether a step with one action can come before a step with another.
+func (p *paths) mayPrecede(earlier, later string) bool {
+	return slices.ContainsFunc(p.with[later], func(t spec.Transition) bool {
+		_, most := p.before(t.From, earlier)
+		return most > 0
+	})
+}
+
 // before is rules.Facts.Earlier for a step that leaves a state.
 func (p *paths) before(state, action string) (least, most int) {
 	switch action {

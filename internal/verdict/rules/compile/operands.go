@@ -76,6 +76,8 @@ func (c *compiler) previous(field string, e ast.Expr) (*typesv1.Instruction, err
 	case in.Type != 0:
 	case field == "time":
 		return nil, c.fail("write last.ACTION.time", "cannot use %s", c.show(e))
+	case field == "state":
+		return nil, c.fail("let the transitions say from which states the step may come", "cannot use %s", c.show(e))
 	case field == spec.Initialisation || slices.Contains(c.actions, field):
 		return nil, c.fail("write "+forms["last"], "cannot use %s", c.show(e))
 	case c.brackets(field, c.actions) != "":

@@ -18,7 +18,7 @@ const (
 	duration = typesv1.DataType_DATA_TYPE_DURATION
 	boolean  = typesv1.DataType_DATA_TYPE_BOOL
 
-	languageHint = "rules have + - *, comparisons, && || !, ? :, in [...], has(), sum(), math.abs(), math.round(), duration() and timestamp()"
+	languageHint = "rules have + - *, comparisons, && || !, ? :, in [...], has(), sum(), math.abs(), math.round(), math.floor(), math.ceil(), duration() and timestamp()"
 	durationHint = `write a duration like duration("5m")`
 	timeHint     = `write a time like timestamp("2026-03-14T09:00:00Z")`
 )
@@ -64,7 +64,7 @@ func (c *compiler) expression(e ast.Expr) (dataType, error) {
 	case "sum":
 		return c.sumOf(e.AsCall())
 	case "min", "max", "least", "greatest":
-		return 0, c.fail("write the lesser of two values as (a < b ? a : b)", "calls the unknown function %q", name)
+		return 0, c.fail("write (a < b ? a : b) for the lesser value, and (a > b ? a : b) for the greater", "calls the unknown function %q", name)
 	case "all", "exists":
 		return 0, c.fail("to check each key, name its field under for_every", "calls the unknown function %q", name)
 	}
