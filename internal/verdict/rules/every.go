@@ -25,11 +25,17 @@ func MayMeanEvery(r *typesv1.Rule, action string) bool {
 
 // applyEvery is apply for a step that a rule with for_every checks.
 func (c *check) applyEvery(u use) *cause {
+	found := len(c.findings)
 	why := c.requireEvery(u.rule)
 	if !u.counts {
 		return why
 	}
-	return cmp.Or(c.apply(use{rule: u.rule, counts: true}), why)
+	broken := len(c.findings) > found
+	uncounted := c.apply(use{rule: u.rule, counts: true})
+	if broken { // the step was checked, although the totals may lack it from now on
+		return nil
+	}
+	return cmp.Or(uncounted, why)
 }
 
 // requireEvery checks the step against a rule with for_every. It returns why it cannot, or nil.
