@@ -130,6 +130,10 @@ func (c *check) follow(r *rule) {
 		return
 	}
 	key, why := c.key(r)
+	if why != nil && !changesValue { // a key may be missing from now on, but the known keys keep their values
+		r.lose(editRecall(c.state), why.ofKey())
+		return
+	}
 	if why != nil {
 		r.forget(c.state, why.ofKey())
 		return
