@@ -124,8 +124,13 @@ func lostOf(entries []byte, r *rule) *cause {
 func (c *check) follow(r *rule) {
 	changes := func(operand *typesv1.Instruction) bool { return c.has(operand.Field) || c.owes(operand.Field) }
 	changesValue := slices.ContainsFunc(r.previous, changes)
-	// The totals have the keys of the steps that they count.
-	namesKey := slices.ContainsFunc(r.ForEvery, c.has) && !r.counts(func(action string) bool { return action == c.Action })
+	// The totals have the keys of the steps that they count, until they are incomplete.
+	counted := r.counts(func(action string) bool { return action == c.Action })
+	namesKey := slices.ContainsFunc(r.ForEvery, c.has) && !counted
+	if counted && len(r.ForEvery) > 0 && c.state.Incomplete&r.bit() != 0 {
+		_, why := c.key(r)
+		namesKey = why == nil
+	}
 	if !changesValue && !namesKey {
 		return
 	}

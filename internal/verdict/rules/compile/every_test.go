@@ -13,6 +13,7 @@ func TestEveryKeyBesideAStepWithoutItsKey(t *testing.T) {
 	for _, tc := range []struct{ name, require, steps, want string }{
 		{"a broken step gets one finding", "count.pay > 0", "refund ok=true, pay", "RULE_BROKEN true"},
 		{"a malformed key leaves the previous values", "last.amount > 0", "refund ok=true amount=0, refund ok=maybe, pay", "RULE_BROKEN true"},
+		{"a counted step names its key after totals were lost", "count.refund > 0 && data.amount > 0", "refund, refund ok=true, pay amount=0", "RULE_BROKEN true"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m, err := compiled(fmt.Appendf(document(tc.require), "\n  for_every: [ok]"))
