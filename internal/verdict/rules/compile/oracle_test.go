@@ -3,24 +3,21 @@ package compile
 import (
 	"fmt"
 	"math/big"
-	"slices"
 	"strconv"
 	"strings"
-	"testing"
 	"time"
 
 	"pgregory.net/rapid"
-
-	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // The naive evaluator follows docs/rules.md. It keeps no totals, and reads all earlier steps for each operand. Its values are
-// *big.Rat, string, bool, or nil for unknown.
+// *big.Rat, string, bool, or nil for unknown. This file has its expressions, and oracle_rule_test.go its rules.
 
 type event struct {
 	action, state string
 	time          time.Time
 	data          map[string]string
+	keys
 }
 
 // scene is what an expression sees.
@@ -30,6 +27,8 @@ type scene struct {
 	// earlier has the steps with the same key. lost is set if a step that counts had none.
 	earlier []event
 	lost    bool
+	// previous returns last.F and has(last.F) for the field of a type.
+	previous func(dataType) (value, has any)
 }
 
 var (
@@ -39,6 +38,7 @@ var (
 	samples  = map[dataType]*rapid.Generator[string]{
 		number: rapid.OneOf(
 			rapid.SampledFrom([]string{"0", "1", "1.00", "2", "-1", "0.1", "0.2", "0.30", "1e-18", "1.000000000000000001"}),
+			rapid.SampledFrom([]string{"1e10", "-9999999999.5", "1e-9", "5e-10", "0.5", "18446744073709551616.0"}), // for products at the limits
 			rapid.StringMatching(`-?(9{20}\.9{18}|5e19|[0-9]{1,20}\.[0-9]{1,18}|[0-9]{20}\.[0-9]{18})`)),
 		text:     rapid.SampledFrom([]string{"a", "b", "", "ä"}),
 		instant:  rapid.SampledFrom([]string{"2026-03-14T09:00:00Z", "2026-03-14T10:00:00+01:00", "2026-03-14T09:01:00Z", "0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999999999Z"}),
@@ -48,7 +48,8 @@ var (
 	garbage = rapid.SampledFrom([]string{"", "60,00", "NaN", "1e20", "1e-19", "340282366920938463464", "2026-02-30T00:00:00Z", "2562048h"})
 )
 
-// decimal returns r if it has up to 20 digits before the point and 18 after. Times and durations, in seconds, always have.
+// decimal returns r if it has up to 20 digits before the point and 18 after.
+// Times and durations count 10^18 nanoseconds, so they have the same 38 digits. The manual does not say how long a duration may get.
 func decimal(r *big.Rat) any {
 	if !new(big.Rat).Mul(r, big.NewRat(1e18, 1)).IsInt() || new(big.Rat).Abs(r).Cmp(new(big.Rat).SetFloat64(1e20)) >= 0 {
 		return nil
@@ -64,11 +65,11 @@ func valueOf(t dataType, s string) any {
 		}
 	case instant:
 		if at, err := time.Parse(time.RFC3339, s); err == nil {
-			return add(big.NewRat(at.Unix(), 1), big.NewRat(int64(at.Nanosecond()), 1e9))
+			return add(big.NewRat(at.Unix(), 1e9), big.NewRat(int64(at.Nanosecond()), 1e18))
 		}
 	case duration:
 		if d, err := time.ParseDuration(s); err == nil {
-			return big.NewRat(int64(d), 1e9)
+			return big.NewRat(int64(d), 1e18)
 		}
 	case boolean:
 		return map[string]any{"true": true, "false": false}[s]
@@ -93,6 +94,23 @@ func add(a, b any) any {
 		return nil
 	}
 	return decimal(new(big.Rat).Add(a.(*big.Rat), b.(*big.Rat)))
+}
+
+// multiply returns a product of the type t, and why it is unknown although its factors are known.
+func multiply(t dataType, a, b any) (product any, excess string) {
+	if a == nil || b == nil {
+		return nil, ""
+	}
+	r := new(big.Rat).Mul(a.(*big.Rat), b.(*big.Rat))
+	switch {
+	case decimal(r) != nil:
+		return r, ""
+	case new(big.Rat).Mul(r, big.NewRat(1e18, 1)).IsInt():
+		return nil, "too many digits before the point"
+	case t == duration:
+		return nil, "part of a nanosecond"
+	}
+	return nil, "too many digits after the point"
 }
 
 func opposite(v any) any {
@@ -127,6 +145,16 @@ func operate(op string, a, b any) any {
 	return map[string]bool{"==": order == 0, "!=": order != 0, "<": order < 0, "<=": order <= 0, ">": order > 0, ">=": order >= 0}[op]
 }
 
+// How loosely the operators bind. An operand has 0.
+const (
+	asProduct = iota + 1
+	asSum
+	asComparison
+	asAnd
+	asOr
+	asChoice
+)
+
 // term is source text with its meaning. loose is how loosely its last operator binds.
 type term struct {
 	source string
@@ -145,16 +173,26 @@ func join(a term, op string, loose int, b term) term {
 	return term{a.within(loose) + " " + op + " " + b.within(loose-1), loose, func(s scene) any { return operate(op, a.value(s), b.value(s)) }}
 }
 
-// author draws expressions, and notes the actions of their totals.
+// author draws the expressions of one rule, and notes what they mention.
 type author struct {
 	*rapid.T
-	counted map[string]bool
+	// counted has the actions of totals, and forms has the forms whose results are counted.
+	counted, forms map[string]bool
+	// read has the fields of data.F, tested those of has(data.F), and recalled those of last.F and has(last.F).
+	read, tested, recalled map[dataType]bool
+	// seen counts what has come up in the whole test.
+	seen map[string]int
+}
+
+func newAuthor(t *rapid.T, seen map[string]int) author {
+	return author{t, map[string]bool{}, map[string]bool{}, map[dataType]bool{}, map[dataType]bool{}, map[dataType]bool{}, seen}
 }
 
 func pick[T any](g author, choices ...T) T { return rapid.SampledFrom(choices).Draw(g.T, "choice") }
 
-func (g author) literal(t dataType) term {
-	s := samples[t].Draw(g.T, "literal")
+func (g author) literal(t dataType) term { return literalOf(t, samples[t].Draw(g.T, "literal")) }
+
+func literalOf(t dataType, s string) term {
 	source := map[dataType]string{number: s, boolean: s, text: strconv.Quote(s), instant: "timestamp('" + s + "')", duration: "duration('" + s + "')"}[t]
 	return term{source, 0, func(scene) any { return valueOf(t, s) }}
 }
@@ -180,10 +218,18 @@ func (g author) total(format string, first any, next func(any, event) any) term 
 func (g author) operand(t dataType) term {
 	field := fieldOf[t]
 	has := func(e event) any { _, ok := e.data["amount"]; return ok }
-	when := func(e event) any { return big.NewRat(e.time.Unix(), 1) }
-	special := map[dataType][]string{number: {"sum", "count"}, text: {"state"}, duration: {"sum"}, instant: {"time", "last time"}, boolean: {"has", "has last"}}
-	switch pick(g, append(special[t], "data", "literal", "meta", "last")...) {
+	when := func(e event) any { return big.NewRat(e.time.Unix(), 1e9) }
+	special := map[dataType][]string{number: {"sum", "count"}, text: {"state"}, duration: {"sum"}, instant: {"time", "last time"}, boolean: {"has", "has last", "has previous"}}
+	switch pick(g, append(special[t], "data", "previous", "literal", "meta", "last")...) {
+	case "previous":
+		g.recalled[t], g.forms["last.F"] = true, true
+		return term{"last." + field, 0, func(s scene) any { value, _ := s.previous(t); return value }}
+	case "has previous":
+		of := pick(g, allTypes...)
+		g.recalled[of], g.forms["has(last.F)"] = true, true
+		return term{"has(last." + fieldOf[of] + ")", 0, func(s scene) any { _, has := s.previous(of); return has }}
 	case "data":
+		g.read[t] = true
 		return term{"data." + field, 0, func(s scene) any { return lookUp(t, s.data) }}
 	case "meta":
 		return term{"meta['" + field + "']", 0, func(s scene) any { return lookUp(t, s.meta) }}
@@ -192,6 +238,7 @@ func (g author) operand(t dataType) term {
 	case "state":
 		return term{"state", 0, func(s scene) any { return s.state }}
 	case "has":
+		g.tested[number] = true
 		return term{"has(data.amount)", 0, func(s scene) any { return has(s.event) }}
 	case "count":
 		return g.total("count[%q]", new(big.Rat), func(v any, _ event) any { return add(v, big.NewRat(1, 1)) })
@@ -207,35 +254,97 @@ func (g author) operand(t dataType) term {
 	return g.literal(t)
 }
 
+// product multiplies a number or a duration by a number.
+func (g author) product(t dataType, a, b term) term {
+	g.forms[map[dataType]string{number: "number * number", duration: "duration * number"}[t]] = true
+	return term{a.within(asProduct) + " * " + b.within(asProduct-1), asProduct, func(s scene) any {
+		product, excess := multiply(t, a.value(s), b.value(s))
+		if excess != "" {
+			g.seen[excess]++
+		}
+		return product
+	}}
+}
+
+// equation compares the product of two constants with its exact value. A comparison with a random value would miss a wrong last digit.
+func (g author) equation() term {
+	t := pick(g, number, duration)
+	product, other := g.product(t, g.literal(t), g.literal(number)), g.literal(t)
+	if exact, known := product.value(scene{}).(*big.Rat); known {
+		nanoseconds := new(big.Rat).Mul(exact, big.NewRat(1e18, 1)).Num()
+		if t == number {
+			other = literalOf(t, exact.FloatString(18))
+		} else if nanoseconds.IsInt64() {
+			other = literalOf(t, nanoseconds.String()+"ns")
+		}
+	}
+	return join(product, pick(g, "==", "!="), asComparison, other)
+}
+
+func (g author) choice(condition, a, b term) term {
+	g.forms["?:"] = true
+	return term{condition.within(asOr) + " ? " + a.within(asOr) + " : " + b.source, asChoice, func(s scene) any {
+		switch condition.value(s) {
+		case true:
+			return a.value(s)
+		case false:
+			return b.value(s)
+		}
+		return nil
+	}}
+}
+
+func (g author) magnitude(e term) term {
+	g.forms["math.abs"] = true
+	return term{"math.abs(" + e.source + ")", 0, func(s scene) any {
+		if r, ok := e.value(s).(*big.Rat); ok {
+			return new(big.Rat).Abs(r)
+		}
+		return nil
+	}}
+}
+
 func (g author) expression(t dataType, depth int) term {
 	sub := func(t dataType) term { return g.expression(t, pick(g, depth-1, 0)) }
-	if depth == 0 || t == text {
+	if depth == 0 || t == text && pick(g, true, true, false) {
 		return g.operand(t)
 	}
 	forms := map[dataType][]string{
-		number: {"+", "-", "opposite"}, duration: {"+", "-", "opposite", "between"}, instant: {"shift"},
+		number: {"*", "+", "-", "opposite", "abs"}, duration: {"*", "+", "-", "opposite", "between", "abs"}, instant: {"shift"},
 		boolean: {"order", "equal", "&&", "||", "opposite", "in"},
 	}
-	switch form := pick(g, forms[t]...); form {
+	switch form := pick(g, append(forms[t], "choice")...); form {
+	case "*":
+		a, b := sub(t), sub(number)
+		if pick(g, false, true) {
+			a, b = b, a
+		}
+		return g.product(t, a, b)
+	case "abs":
+		return g.magnitude(sub(t))
+	case "choice":
+		condition := g.expression(boolean, pick(g, 0, min(depth-1, 1))) // a deeper condition could cross the limit of 64 nodes
+		return g.choice(condition, sub(t), sub(t))
 	case "opposite":
 		e, sign := sub(t), map[bool]string{true: "!", false: "-"}[t == boolean]
 		return term{sign + e.within(0), 0, func(s scene) any { return opposite(e.value(s)) }}
 	case "between":
-		return join(sub(instant), "-", 1, sub(instant))
+		return join(sub(instant), "-", asSum, sub(instant))
 	case "shift":
-		return join(sub(instant), pick(g, "+", "-"), 1, sub(duration))
+		return join(sub(instant), pick(g, "+", "-"), asSum, sub(duration))
 	case "order":
 		t = pick(g, number, duration, instant, text)
-		return join(sub(t), pick(g, "<", "<=", ">", ">="), 2, sub(t))
+		return join(sub(t), pick(g, "<", "<=", ">", ">="), asComparison, sub(t))
 	case "equal":
 		t = pick(g, allTypes...)
-		return join(sub(t), pick(g, "==", "!="), 2, sub(t))
+		return join(sub(t), pick(g, "==", "!="), asComparison, sub(t))
 	case "in":
 		t = pick(g, allTypes...)
 		e, a, b := sub(t), g.literal(t), g.literal(t)
-		return term{e.within(2) + " in [" + a.source + ", " + b.source + "]", 2, join(join(e, "==", 2, a), "||", 4, join(e, "==", 2, b)).value}
+		either := join(join(e, "==", asComparison, a), "||", asOr, join(e, "==", asComparison, b))
+		return term{e.within(asComparison) + " in [" + a.source + ", " + b.source + "]", asComparison, either.value}
 	default:
-		return join(sub(t), form, map[string]int{"+": 1, "-": 1, "&&": 3, "||": 4}[form], sub(t))
+		return join(sub(t), form, map[string]int{"+": asSum, "-": asSum, "&&": asAnd, "||": asOr}[form], sub(t))
 	}
 }
 
@@ -251,74 +360,4 @@ func (g author) fields() map[string]string {
 		}
 	}
 	return fields
-}
-
-// compareOn draws a rule, and compares both evaluators at each step of a trace. It counts the results.
-func (g author) compareOn(trace []event, meta map[string]string, results map[any]int) {
-	e, per := g.expression(boolean, 4), rapid.SliceOfNDistinct(rapid.SampledFrom(allTypes), 0, 2, rapid.ID).Draw(g.T, "per")
-	doc, heading := document(e.source), "\n  per:"
-	for _, t := range per {
-		doc, heading = fmt.Appendf(doc, "%s\n  - %s", heading, fieldOf[t]), ""
-	}
-	when := term{value: func(scene) any { return true }}
-	if pick(g, false, true) {
-		when = g.expression(boolean, pick(g, 0, 1, 2))
-		doc = fmt.Appendf(doc, "\n  when: %q", when.source)
-	}
-	m, err := compiled(doc)
-	if err != nil {
-		g.Fatalf("%s: %v", doc, err)
-	}
-	set, res, byKey, lost := rules.New(m), rules.Result{}, map[string][]event{}, false
-	for i, step := range trace {
-		var values []any
-		for _, t := range per {
-			values = append(values, lookUp(t, step.data, meta))
-		}
-		var got, want []any
-		if key := fmt.Sprint(values); !slices.Contains(values, nil) {
-			switch s := (scene{step, meta, byKey[key], lost}); {
-			case step.action != "pay":
-			case when.value(s) == false:
-				results["exempt"]++
-			case when.value(s) == nil:
-				want = append(want, nil)
-			default:
-				want = append(want, e.value(s))
-			}
-			byKey[key] = append(byKey[key], step)
-		} else if step.action == "pay" && when.value(scene{step, meta, nil, true}) != false || g.counted[step.action] {
-			want, lost = append(want, nil), lost || g.counted[step.action]
-		}
-		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, To: step.state, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: rules.DataOf(meta)})
-		if res.Passed != 0 {
-			got = append(got, true)
-		}
-		for _, f := range res.Findings {
-			got = append(got, map[any]any{rules.Broken: false, rules.Unchecked: nil}[f.Kind])
-		}
-		if !slices.Equal(got, want) {
-			g.Fatalf("%s\nis %v, want %v\nmeta %v\nsteps %v", doc, got, want, meta, trace[:i+1])
-		}
-		for _, v := range want {
-			results[v]++
-		}
-	}
-}
-
-func TestRulesAgreeWithANaiveEvaluator(t *testing.T) {
-	results := map[any]int{}
-	rapid.Check(t, func(t *rapid.T) {
-		g, trace := author{T: t}, make([]event, 12)
-		for i := range trace {
-			trace[i] = event{actions.Draw(t, "action"), pick(g, "a", "b"), time.Date(2026, 3, 14, 9, pick(g, 0, 1, 2), 0, 0, time.UTC), g.fields()}
-		}
-		for range 15 {
-			author{t, map[string]bool{}}.compareOn(trace, g.fields(), results)
-		}
-	})
-	if len(results) != 4 {
-		t.Errorf("not all of true, false, unknown and exempt came up: %v", results)
-	}
-	t.Log(results)
 }
