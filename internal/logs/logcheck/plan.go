@@ -45,6 +45,8 @@ type Step struct {
 	From, Action, To string
 	// Event is the position of its event in the case.
 	Event int
+	// GivesValues is set if a step with From has the data of its event: the event has no second step, and rules read previous values.
+	GivesValues bool
 }
 
 // Bare reports whether the case is only adopted, so that none of its steps is checked.
@@ -58,7 +60,7 @@ func (p *Plan) EventOf(i int) *eventlog.Event { return &p.Events[p.Steps[i].Even
 
 // Data returns the data of the i-th step.
 func (p *Plan) Data(i int) rules.Data {
-	if p.Steps[i].From != "" {
+	if s := p.Steps[i]; s.From != "" && !s.GivesValues {
 		return ""
 	}
 	return p.EventOf(i).Data
@@ -127,7 +129,8 @@ func (r *Reading) steps(events []eventlog.Event, state string, created bool) []S
 			continue
 		}
 		if r.old && e.From != "" && e.From != state && !(r.madeUp && state == r.initial) {
-			steps, state = append(steps, Step{From: e.From, To: e.From, Event: i}), e.From
+			repeats := r.mode == StatesAlone && e.State == e.From
+			steps, state = append(steps, Step{From: e.From, To: e.From, Event: i, GivesValues: repeats && r.follows}), e.From
 		}
 		switch {
 		case r.mode == ActionsAlone:
