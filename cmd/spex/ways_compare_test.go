@@ -162,6 +162,7 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 		t.Errorf("hour %d: alarms were withdrawn for %v", end, o.withdrawn)
 	}
 	kinds, found, expected, rules, unchecked := map[string]bool{}, 0, 0, 0, 0
+	forms := map[string]int{}
 	for _, w := range workflows {
 		wrong := 0
 		for _, records := range w.cases {
@@ -179,7 +180,7 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 			}
 			got := o.cases[records[0].id]
 			possible := w.judge(records, end, got.adoptedIn)
-			found, rules = found+len(got.findings), rules+len(w.conditions)+len(w.deadlines)
+			found, rules = found+len(got.findings), rules+len(w.conditions)+len(w.recalls)+len(w.deadlines)
 			for _, rule := range slices.Compact(slices.Sorted(slices.Values(got.unchecked))) {
 				if !slices.Contains(possible[0].unchecked, rule) {
 					unchecked++
@@ -195,6 +196,7 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 			}
 			faults := disagreements(got, possible, records[0], untold && !w.mustBeNew(records[0]))
 			if len(faults) == 0 {
+				w.noteForms(forms, records, got, possible[0])
 				continue
 			}
 			if wrong++; wrong <= 2 {
@@ -210,5 +212,44 @@ func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway
 	if end == lastHour && (len(kinds) < 5 || found*3 < expected*2 || unchecked*2 > rules) {
 		t.Errorf("this proves too little: too much is unchecked, or the findings are only of the kinds %v", kinds)
 	}
+	if end == lastHour && workflows[0].meetsAll {
+		requireForms(t, forms)
+	}
 	return skipped
+}
+
+// noteForms counts the results of recalls on which Spex and the oracle agree, and the steps whose transition is written with a list.
+func (w workflow) noteForms(forms map[string]int, records []record, got, want verdict) {
+	for _, c := range w.recalls {
+		switch {
+		case slices.ContainsFunc(got.findings, func(f finding) bool { return f.rule == c.name }):
+			forms[c.form+" broken"]++
+		case slices.Contains(got.unchecked, c.name) && slices.Contains(want.unchecked, c.name):
+			forms[c.form+" unchecked"]++
+		case !slices.Contains(got.unchecked, c.name) && slices.Contains(want.passed, c.name):
+			forms[c.form+" passed"]++
+		}
+	}
+	steps := w.pasts(records)[0]
+	for i, h := range steps[1:] {
+		if h.wrong == "" && len(w.twins(edge{steps[i].state, h.action, h.state})) > 1 {
+			forms["list of actions"]++
+		}
+		if len(h.repeats) > 0 {
+			forms["repeated state"]++
+		}
+	}
+}
+
+func requireForms(t *testing.T, forms map[string]int) {
+	t.Helper()
+	wanted := []string{"list of actions", "repeated state"}
+	for _, f := range recallForms {
+		wanted = append(wanted, f.form+" passed", f.form+" broken", f.form+" unchecked")
+	}
+	for _, what := range wanted {
+		if forms[what] == 0 {
+			t.Errorf("this proves too little: no case has %q, among %v", what, forms)
+		}
+	}
 }

@@ -32,6 +32,9 @@ type naiveSpec struct {
 	deadlines  []naiveDeadline
 	stay       map[string]int // timeouts
 	pause      int            // transition_timeout, or forever
+	recalls    []naiveRecall
+	// meetsAll is set if the cases of its seed must have each form of a recall with each result, as those of the gate do.
+	meetsAll bool
 }
 
 // operand is data.n, sum.A.n, count.A, last.A.n, the hours since the last A, or a constant.
@@ -86,6 +89,8 @@ type verdict struct {
 	doubtful []string
 	// unproven has the deadlines that a missed step may have met in time. If the timers were first, their findings stay.
 	unproven []finding
+	// passed has the recalls that held at a step. Only the oracle sets it.
+	passed []string
 }
 
 // happening is a step, with all that its record left open filled in.
@@ -99,6 +104,8 @@ type happening struct {
 	unseenFrom string
 	// adoptedIn is set if Spex has adopted the case here, in that state, because it was not told the beginning.
 	adoptedIn string
+	// repeats has the records after this step that only repeat its state.
+	repeats []record
 }
 
 // leads reports whether transitions lead from one state to another, or the two are the same.
@@ -131,7 +138,7 @@ func (s naiveSpec) reentered() bool {
 
 // remembersFirstRemarks says whether a rule would have to know of the remarks of a case that is still in the first state.
 func (s naiveSpec) remembersFirstRemarks() bool {
-	counted := slices.ContainsFunc(s.conditions, func(c naiveCondition) bool { return c.counts(remark) })
+	counted := len(s.recalls) > 0 || slices.ContainsFunc(s.conditions, func(c naiveCondition) bool { return c.counts(remark) })
 	timed := slices.ContainsFunc(s.deadlines, func(d naiveDeadline) bool { return slices.Contains(slices.Concat(d.actions, d.expect), remark) })
 	return slices.Contains(s.edges, edge{firstState, remark, firstState}) && (counted || timed)
 }
@@ -205,7 +212,14 @@ func (s naiveSpec) pasts(records []record) [][]happening {
 		if r.old != "" && r.old != state {
 			add(happening{record: record{hour: r.hour, state: r.old}, wrong: "missed", unseenFrom: state})
 		}
-		if r.action == creation || r.action == "" && r.state == state {
+		if r.action == creation {
+			continue
+		}
+		if r.action == "" && r.state == state {
+			for _, past := range pasts {
+				latest := &past[len(past)-1]
+				latest.repeats = append(slices.Clone(latest.repeats), r)
+			}
 			continue
 		}
 		if r.state == "" {
@@ -262,6 +276,12 @@ func (s naiveSpec) judge(records []record, end int, adoptedIn string) (verdicts 
 				v.doubtful = append(v.doubtful, c.name)
 			}
 			c.judge(s, steps, !slices.ContainsFunc(unseen, c.counts), &v)
+		}
+		for _, c := range s.recalls {
+			if overlap(guessed, c.actions) || overlap(guessed, c.counted) {
+				v.doubtful = append(v.doubtful, c.name)
+			}
+			c.judge(s, steps, &v)
 		}
 		for _, d := range s.deadlines {
 			if overlap(guessed, d.actions) || overlap(guessed, d.expect) {

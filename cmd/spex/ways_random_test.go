@@ -113,12 +113,14 @@ func (d dice) addRemarks(s *naiveSpec) {
 // actions that show no state: ingest skips such an action, and log check looks at the later events.
 func (w workflow) untold() workflow {
 	all := w.cases
-	w.cases = nil
+	w.cases, w.meetsAll = nil, false
 	for _, records := range all {
 		first := slices.IndexFunc(records, func(r record) bool {
 			creates := r.action == creation || w.old && r.old == ""
 			astray := r.action == "x" || r.state == "lost" // as in life, no case begins so
-			return !creates && !astray && w.adoptable(r)
+			// Ingest takes the data of such a record for that of the adoption, which cannot refute a step. For log check and replay, it can.
+			repeats := len(w.recalls) > 0 && r.action == "" && r.old == r.state
+			return !creates && !astray && !repeats && w.adoptable(r)
 		})
 		if first >= 0 {
 			w.cases = append(w.cases, records[first:])
@@ -177,13 +179,52 @@ func (d dice) life(s naiveSpec, columns shape, id string) (records []record) {
 	return records
 }
 
+// withRepeats adds records that repeat the state with other data, as when a row is updated.
+func (d dice) withRepeats(records []record, columns shape) (longer []record) {
+	for _, r := range records {
+		longer = append(longer, r)
+		if !d.oneIn(4) {
+			continue
+		}
+		if columns.old {
+			r.old = r.state
+		}
+		r.n, r.key = oneOf(d, 1, 2, 3, 9, 25, absent), oneOf(d, "x", "y", "z")
+		longer = append(longer, r)
+	}
+	return longer
+}
+
+// recalls returns three rules. The forms take turns, so that each seed has them all.
+func (d dice) recalls(turn int) (recalls []naiveRecall) {
+	for i := range 3 {
+		form := recallForms[(3*turn+i)%len(recallForms)]
+		c := naiveRecall{name: fmt.Sprint("recalls", i), actions: d.actions(), recallForm: form}
+		for range strings.Count(form.require, "%s") {
+			c.counted = append(c.counted, oneOf(d, someActions[:3]...))
+		}
+		recalls = append(recalls, c)
+	}
+	return recalls
+}
+
 // drawWorkflows returns a workflow of each shape.
 func drawWorkflows(seed, cases int) (all []workflow) {
 	d := dice{rand.New(rand.NewPCG(uint64(seed), 0))}
+	// Recalls and repeats have their own dice, so that a seed keeps its transitions and steps when the forms change.
+	extra := dice{rand.New(rand.NewPCG(uint64(seed), 2))}
 	for i, columns := range shapes {
 		w := workflow{naiveSpec: d.spec(fmt.Sprint("w", i)), shape: columns}
+		w.meetsAll = seed == 1
+		if turn := (seed + i + 3) % len(shapes); turn < len(shapes)-1 { // without recalls, Spex may skip steps that no rule names
+			w.recalls = extra.recalls(turn)
+		}
 		for c := range cases {
-			w.cases = append(w.cases, d.life(w.naiveSpec, columns, fmt.Sprint(w.name, "-", c)))
+			records := d.life(w.naiveSpec, columns, fmt.Sprint(w.name, "-", c))
+			if !columns.action {
+				records = extra.withRepeats(records, columns)
+			}
+			w.cases = append(w.cases, records)
 		}
 		all = append(all, w)
 	}
@@ -207,14 +248,30 @@ func limitText(hours int) string {
 	return cmp.Or(map[int]string{absent: "data.due - time", forever: "none"}[hours], fmt.Sprint(hours, "h"))
 }
 
+// twins returns the actions that lead where an edge leads, from the same state. They are written as a list.
+func (s naiveSpec) twins(e edge) (actions []string) {
+	for _, o := range s.edges {
+		if o.from == e.from && o.to == e.to && o.action != remark {
+			actions = append(actions, o.action)
+		}
+	}
+	return actions
+}
+
 func (s naiveSpec) yaml() string {
 	text := "name: " + s.name + "\nmodel: specification\ndata: {n: number, due: time, key: text}\ntransitions:\n"
 	var in []string
 	for _, e := range s.edges {
-		if e.action == remark {
+		switch twins := s.twins(e); {
+		case e.action == remark:
 			in = append(in, e.from)
-		} else {
+		case len(twins) == 1:
 			text += fmt.Sprintf("  - [%s, %s, %s]\n", e.from, e.action, e.to)
+		case e.action != twins[0]: // the line of the first twin has it
+		case e.from == e.to:
+			text += fmt.Sprintf("  - {from: %s, action: [%s], to: %s}\n", e.from, strings.Join(twins, ", "), e.to)
+		default:
+			text += fmt.Sprintf("  - [%s, [%s], %s]\n", e.from, strings.Join(twins, ", "), e.to)
 		}
 	}
 	if len(in) == len(someStates) {
@@ -233,6 +290,14 @@ func (s naiveSpec) yaml() string {
 			require = "count." + c.unlessFirst + " == 0 || " + require
 		}
 		text += fmt.Sprintf("  - {name: %s, action: [%s], require: '%s'%s}\n", c.name, strings.Join(c.actions, ", "), require, per[c.perKey]+when(c.exempt))
+	}
+	for _, c := range s.recalls {
+		require := c.require
+		for _, action := range c.counted {
+			require = strings.Replace(require, "%s", action, 1)
+		}
+		keys := map[string]string{"per": ", per: [key]", "for_every": ", for_every: [key]"}[c.keys]
+		text += fmt.Sprintf("  - {name: %s, action: [%s], require: '%s'%s}\n", c.name, strings.Join(c.actions, ", "), require, keys)
 	}
 	for _, d := range s.deadlines {
 		text += fmt.Sprintf("  - {name: %s, action: [%s], expect: [%s], within: %s%s}\n", d.name, strings.Join(d.actions, ", "), strings.Join(d.expect, ", "), limitText(d.within), per[d.perKey]+when(d.exempt))
