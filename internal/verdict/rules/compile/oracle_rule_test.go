@@ -23,8 +23,6 @@ const (
 	passed    = "passed"
 	broken    = "broken"
 	unchecked = "unchecked"
-	// idle is a rule with for_every whose when selects no key. The manual does not say whether that counts as passed.
-	idle = "idle"
 )
 
 // naiveRule is the rule "r" for the action pay, in one instance.
@@ -195,7 +193,7 @@ func (r naiveRule) resultIn(s scene) string {
 		return exempt
 	case nil:
 		if len(r.every) > 0 && !r.cautious && r.require.value(s) == true { // a key that holds either way does not need its when
-			return passed
+			return exempt
 		}
 		return unchecked
 	}
@@ -237,6 +235,9 @@ func (r naiveRule) judgeEvery(step event, earlier []event) (result string, faile
 		if result == broken && e.whole == "" { // the unknown key may as well be one that holds
 			result = unchecked
 		}
+		if result == passed && e.whole == "" { // no step has named that key
+			result = exempt
+		}
 		if result == broken {
 			failed = append(failed, e.every)
 		}
@@ -247,10 +248,7 @@ func (r naiveRule) judgeEvery(step event, earlier []event) (result string, faile
 			return result, failed
 		}
 	}
-	if r.when.source != "" {
-		return idle, nil
-	}
-	return passed, nil
+	return exempt, nil
 }
 
 // outcome returns what Spex says of the rule, in the form of judge.
@@ -276,11 +274,8 @@ func (r naiveRule) outcome(res rules.Result) (result string, failed []key) {
 }
 
 func means(result, got string) bool {
-	switch result {
-	case exempt:
+	if result == exempt {
 		return got == silent
-	case idle:
-		return got == silent || got == passed
 	}
 	return got == result
 }
@@ -335,7 +330,7 @@ func TestRulesAgreeWithANaiveEvaluator(t *testing.T) {
 		}
 	})
 	wanted := []string{exempt, "several failed keys", "too many digits before the point", "too many digits after the point", "part of a nanosecond"}
-	for _, form := range []string{"last.F", "has(last.F)", "number * number", "duration * number", "?:", "math.abs", "for_every", "for_every with per"} {
+	for _, form := range []string{"last.F", "has(last.F)", "number * number", "duration * number", "?:", "math.abs", "math.round", "sum()", "for_every", "for_every with per"} {
 		wanted = append(wanted, form+" "+passed, form+" "+broken, form+" "+unchecked)
 	}
 	for _, what := range wanted {

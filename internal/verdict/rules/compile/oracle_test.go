@@ -49,7 +49,7 @@ var (
 )
 
 // decimal returns r if it has up to 20 digits before the point and 18 after.
-// Times and durations count 10^18 nanoseconds, so they have the same 38 digits. The manual does not say how long a duration may get.
+// Times and durations count 10^18 nanoseconds, so they have the same 38 digits.
 func decimal(r *big.Rat) any {
 	if !new(big.Rat).Mul(r, big.NewRat(1e18, 1)).IsInt() || new(big.Rat).Abs(r).Cmp(new(big.Rat).SetFloat64(1e20)) >= 0 {
 		return nil
@@ -94,23 +94,6 @@ func add(a, b any) any {
 		return nil
 	}
 	return decimal(new(big.Rat).Add(a.(*big.Rat), b.(*big.Rat)))
-}
-
-// multiply returns a product of the type t, and why it is unknown although its factors are known.
-func multiply(t dataType, a, b any) (product any, excess string) {
-	if a == nil || b == nil {
-		return nil, ""
-	}
-	r := new(big.Rat).Mul(a.(*big.Rat), b.(*big.Rat))
-	switch {
-	case decimal(r) != nil:
-		return r, ""
-	case new(big.Rat).Mul(r, big.NewRat(1e18, 1)).IsInt():
-		return nil, "too many digits before the point"
-	case t == duration:
-		return nil, "part of a nanosecond"
-	}
-	return nil, "too many digits after the point"
 }
 
 func opposite(v any) any {
@@ -254,63 +237,13 @@ func (g author) operand(t dataType) term {
 	return g.literal(t)
 }
 
-// product multiplies a number or a duration by a number.
-func (g author) product(t dataType, a, b term) term {
-	g.forms[map[dataType]string{number: "number * number", duration: "duration * number"}[t]] = true
-	return term{a.within(asProduct) + " * " + b.within(asProduct-1), asProduct, func(s scene) any {
-		product, excess := multiply(t, a.value(s), b.value(s))
-		if excess != "" {
-			g.seen[excess]++
-		}
-		return product
-	}}
-}
-
-// equation compares the product of two constants with its exact value. A comparison with a random value would miss a wrong last digit.
-func (g author) equation() term {
-	t := pick(g, number, duration)
-	product, other := g.product(t, g.literal(t), g.literal(number)), g.literal(t)
-	if exact, known := product.value(scene{}).(*big.Rat); known {
-		nanoseconds := new(big.Rat).Mul(exact, big.NewRat(1e18, 1)).Num()
-		if t == number {
-			other = literalOf(t, exact.FloatString(18))
-		} else if nanoseconds.IsInt64() {
-			other = literalOf(t, nanoseconds.String()+"ns")
-		}
-	}
-	return join(product, pick(g, "==", "!="), asComparison, other)
-}
-
-func (g author) choice(condition, a, b term) term {
-	g.forms["?:"] = true
-	return term{condition.within(asOr) + " ? " + a.within(asOr) + " : " + b.source, asChoice, func(s scene) any {
-		switch condition.value(s) {
-		case true:
-			return a.value(s)
-		case false:
-			return b.value(s)
-		}
-		return nil
-	}}
-}
-
-func (g author) magnitude(e term) term {
-	g.forms["math.abs"] = true
-	return term{"math.abs(" + e.source + ")", 0, func(s scene) any {
-		if r, ok := e.value(s).(*big.Rat); ok {
-			return new(big.Rat).Abs(r)
-		}
-		return nil
-	}}
-}
-
 func (g author) expression(t dataType, depth int) term {
 	sub := func(t dataType) term { return g.expression(t, pick(g, depth-1, 0)) }
 	if depth == 0 || t == text && pick(g, true, true, false) {
 		return g.operand(t)
 	}
 	forms := map[dataType][]string{
-		number: {"*", "+", "-", "opposite", "abs"}, duration: {"*", "+", "-", "opposite", "between", "abs"}, instant: {"shift"},
+		number: {"*", "+", "-", "opposite", "abs", "round", "sum of"}, duration: {"*", "+", "-", "opposite", "between", "abs"}, instant: {"shift"},
 		boolean: {"order", "equal", "&&", "||", "opposite", "in"},
 	}
 	switch form := pick(g, append(forms[t], "choice")...); form {
@@ -320,6 +253,10 @@ func (g author) expression(t dataType, depth int) term {
 			a, b = b, a
 		}
 		return g.product(t, a, b)
+	case "round":
+		return g.rounding(sub(t), pick(g, "round", "floor", "ceil"), pick(g, 0, 2, 17, 18))
+	case "sum of":
+		return g.sumOfProducts()
 	case "abs":
 		return g.magnitude(sub(t))
 	case "choice":
