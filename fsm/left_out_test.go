@@ -108,7 +108,7 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 	if !strings.HasSuffix(found.Explanation, "has((left out)) && 0 > 0 is false.") {
 		t.Errorf("explanation: %s", found.Explanation)
 	}
-	lacksPut := func(string) *statev1.MissingStep { return &statev1.MissingStep{} }
+	lacksPut := &rules.Lacks{Action: func(string) *statev1.MissingStep { return &statev1.MissingStep{} }}
 	w.want("a missing put explains it", w.s.spec(w.newest).ruleSet.Explained(found, lacksPut), "true")
 }
 
