@@ -22,6 +22,12 @@ func (a args) addRows(o *statev1.Observation) {
 		f := strings.Split(text+":", ":")
 		o.Past.Steps = append(o.Past.Steps, &statev1.PastRow{Action: f[0], Data: string(rules.DataOf(map[string]string{"n": f[1]})), Once: a.parse("0" + f[2])})
 	}
+	for _, word := range a.words {
+		if row, found := strings.CutPrefix(word, "row:"); found { // row:ACTION=k:v,k:v
+			action, fields, _ := strings.Cut(row, "=")
+			o.Past.Steps = append(o.Past.Steps, &statev1.PastRow{Action: action, Data: dataOfList(fields)})
+		}
+	}
 	if key := a.number("once"); key != 0 {
 		o.Once = &typesv1.Once{Key: key, Fresh: a.value("row") == "fresh", Ends: a.value("row") == "ends"}
 	}

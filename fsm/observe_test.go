@@ -85,9 +85,22 @@ func observerLine(a args, m *Shard) *statev1.Command {
 		if n := a.value("n"); n != "" {
 			c.Data = string(rules.DataOf(map[string]string{"n": n}))
 		}
+		if fields := a.value("data"); fields != "" {
+			c.Data = dataOfList(fields)
+		}
 		return stepCommand(a.key(1), strings.TrimPrefix(a.word(2), "-"), strings.TrimPrefix(a.word(3), "-"), c)
 	}
 	return shardLine(a)
+}
+
+// dataOfList reads k:v,k:v.
+func dataOfList(list string) string {
+	fields := map[string]string{}
+	for field := range strings.SplitSeq(list, ",") {
+		name, value, _ := strings.Cut(field, ":")
+		fields[name] = value
+	}
+	return string(rules.DataOf(fields))
 }
 
 // position reads source/major.minor.

@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,6 +61,8 @@ func askOrder(a args, m *Shard) {
 	switch a.word(0) {
 	case "story":
 		tellStory(a.s, m, a.key(1))
+	case "findings":
+		tellFindings(a.s, m, a.key(1))
 	case "counts":
 		tellCounts(a.s, m, a.spec(1))
 	case "versions":
@@ -88,6 +92,28 @@ func tellStory(s *scenario, m *Shard, key Key) {
 		}
 		s.printf("  %d: %q --[%s]-> %q %s%s", seq, st.From, st.Action, st.State, st.Conformance, text)
 	}
+}
+
+// tellFindings prints the findings of rules that stand, each after the number of its step.
+func tellFindings(s *scenario, m *Shard, key Key) {
+	v, _ := m.Instance(key)
+	var list []string
+	for seq := v.FirstKept; seq <= v.Seq; seq++ {
+		st, _ := v.Step(seq)
+		var ofStep []string
+		for _, f := range st.Findings.List() {
+			words := []string{fmt.Sprint(seq), lowerName(f.Kind, "REPORT_KIND_RULE_"), cmp.Or(f.Rule, "transition")}
+			for _, failed := range f.FailedKeys {
+				words = append(words, failed.Values...)
+			}
+			if !f.Withdrawn {
+				ofStep = append(ofStep, strings.Join(words, " "))
+			}
+		}
+		slices.Sort(ofStep)
+		list = append(list, ofStep...)
+	}
+	s.printf("%s has %d steps: %s", key.ID, v.Seq, cmp.Or(strings.Join(list, ", "), "no finding"))
 }
 
 // tellCounts prints what stands after all withdrawals.

@@ -33,6 +33,8 @@ type scenario struct {
 	out   strings.Builder
 	// level is the feature level of the entries; 0 for the newest.
 	level uint32
+	// quiet is set by the line `quiet`. From there on, only refusals and the answers to queries are printed.
+	quiet bool
 	// command returns the command for the words of a line; nil means that the line is a query.
 	command func(a args) *statev1.Command
 	ask     func(a args)
@@ -117,6 +119,10 @@ func (s *scenario) block(lines []string, path string, end int) string {
 			s.level = uint32(a.parse(a.word(1)))
 			continue
 		}
+		if a.word(0) == "quiet" {
+			s.quiet = true
+			continue
+		}
 		if cmd := s.command(a); cmd != nil {
 			entry = append(entry, cmd)
 		} else {
@@ -150,8 +156,10 @@ func (s *scenario) entry(cmds []*statev1.Command) {
 	if len(cmds) == 1 && results[0].Err != nil && body(s, s.m) != before {
 		s.Errorf("entry %d: the refused %T changed the state", s.index, cmds[0].GetKind())
 	}
-	for _, line := range describeAll(results) {
-		s.printf("%s", line)
+	for _, r := range results {
+		if r.Err != nil || !s.quiet {
+			s.printf("%s", describe(r))
+		}
 	}
 }
 
