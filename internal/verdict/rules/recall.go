@@ -32,11 +32,17 @@ type recalled struct {
 	seq uint64
 	// unsure is set if the field may have had another value at the next step: a row does not show which steps it includes.
 	unsure bool
+	// shown is the event time of a record that has set the value and is no step, or 0. No history has that record, so only this time
+	// tells that a step which arrives later did not follow it.
+	shown int64
 }
 
+// mayInclude reports whether a step may have happened before the record that has shown the value, or in its transaction.
+func (v recalled) mayInclude(st *Step) bool { return v.shown != 0 && st.time() <= v.shown }
+
 func (r *reader) recalled() recalled {
-	origin := r.number()
-	return recalled{seq: origin >> 1, unsure: origin&1 != 0, value: r.value()}
+	origin, shown := r.number(), r.number()
+	return recalled{seq: origin >> 1, unsure: origin&1 != 0, shown: int64(shown), value: r.value()}
 }
 
 func appendRecalled(b []byte, v recalled) []byte {
@@ -44,7 +50,9 @@ func appendRecalled(b []byte, v recalled) []byte {
 	if v.unsure {
 		origin |= 1
 	}
-	return appendValue(binary.AppendUvarint(b, origin), v.value)
+	b = binary.AppendUvarint(b, origin)
+	b = binary.AppendUvarint(b, uint64(v.shown))
+	return appendValue(b, v.value)
 }
 
 // follows reports whether steps with any action concern the rule.
@@ -88,7 +96,7 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 	for i, v := range r.recall(make([]recalled, 0, 2), stored, lost) {
 		m.values = append(m.values, v.value)
 		m.since = min(m.since, v.seq)
-		if v.unsure || mayLackSteps {
+		if v.unsure || mayLackSteps || v.mayInclude(c.Step) {
 			m.unsure = &cause{reason: previousUnknown, field: r.previous[i].Field}
 		}
 	}
@@ -151,7 +159,7 @@ func (c *check) follow(r *rule) {
 }
 
 // Notice takes the previous values and the keys from a record that is no step, and reports whether that has changed anything. st has
-// no action, and the number of the step before the record.
+// no action, and the number of the step before the record. Its event time is 0 unless it compares with those of the steps.
 func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, changed bool) {
 	before := slices.Clone(state.GetRecall().GetEntries())
 	c := s.begin(state, st)
@@ -218,6 +226,12 @@ func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
 		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field}}
 	case v.absent():
 		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field, seq: c.Seq}}
+	}
+	if c.Action == NoAction {
+		v.shown = max(c.EventTime, old.shown)
+	} else if old.mayInclude(c.Step) {
+		v.shown = old.shown
+		v.unsure = v.unsure || old.unsure || v.value != old.value
 	}
 	return v
 }
