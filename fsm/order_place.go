@@ -245,6 +245,7 @@ func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1
 	case v.refused != nil:
 		return Result{Err: v.refused}, true
 	case v.addsNothing(seq):
+		s.noticeLate(p, rec, c, req)
 		return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged), true
 	}
 	return s.acknowledgeRevised(rec, v, seq, *req), true

@@ -172,6 +172,37 @@ func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, 
 	return c.state, true
 }
 
+// Changes reports whether a record has another value than the earlier steps have left, in a field whose previous value a rule reads.
+// earlier has the data of those steps, the latest first.
+func (s *Set) Changes(record Data, earlier []Data) bool {
+	for _, r := range s.following {
+		for _, operand := range r.previous {
+			if _, has := record.get(operand.Field); has && !r.repeats(operand, record, earlier) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// repeats reports whether the latest earlier step with a field, and with the key of a record, has the value of that record.
+func (r *rule) repeats(operand *typesv1.Instruction, record Data, earlier []Data) bool {
+	text, _ := record.get(operand.Field)
+	shown, valid := parse(operand.Type, text)
+	for _, data := range earlier {
+		differs := func(field string) bool {
+			own, _ := record.get(field)
+			other, _ := data.get(field)
+			return own != other
+		}
+		if text, has := data.get(operand.Field); has && !slices.ContainsFunc(r.keyFields, differs) {
+			left, _ := parse(operand.Type, text)
+			return valid && left == shown
+		}
+	}
+	return false
+}
+
 // ofKey returns why values are unknown after a step whose key is unknown for this cause.
 func (why *cause) ofKey() *cause {
 	if why.seq == 0 {

@@ -1,0 +1,67 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A record that only repeats the state is no step, but its data counts for the previous values of rules.
+
+// noticeData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
+func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, req *request) (changed bool) {
+	if req.data == "" || !p.ruleSet.Follows() {
+		return false
+	}
+	in := rec.live
+	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
+	mayRace := o.GetPosition() != nil && rec.sharedWithService()
+	st := &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
+	if !mayRace { // a service and a source give one event two times
+		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
+	}
+	in.rules, changed = p.ruleSet.Notice(in.rules, st)
+	if changed {
+		in.bar()
+	}
+	return changed
+}
+
+// noticeLate is noticeData for a record that happened before the latest step. No replay can give it a place. So if it tells
+// something new, its fields become unknown, and the findings that it could explain are withdrawn.
+func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *request) {
+	in := rec.live
+	if req.data == "" || !p.ruleSet.Follows() {
+		return
+	}
+	late := p.missingStep(in, c, lack.TooLate, req.arrived)
+	changesAt := func(at int64) bool { return p.ruleSet.Changes(req.data, in.dataUntil(at)) }
+	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
+		return
+	}
+	in.rules, _ = p.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
+	in.bar()
+	if in.rules.GetBroken() != 0 {
+		marks := in.missing
+		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
+		in.missing = append(slices.Clip(marks), late)
+		excuser{&s.judge, p, rec.key, in}.withdrawSteps(rec, late)
+		in.missing = marks
+	}
+	s.countUnplaced(rec, c)
+	s.put(rec)
+}
+
+// dataUntil returns the data of the recent steps that happened by a time, the latest first.
+func (in *instance) dataUntil(at int64) (list []rules.Data) {
+	h := &in.history
+	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
+		if st := h.at(seq); st.when(seq, 0).Time <= at {
+			list = append(list, st.data)
+		}
+	}
+	return list
+}
