@@ -77,6 +77,9 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	reach := in.reachOf(&when, req, p.rules.tolerance, s.mayFollowAdoption(rec, p, c, req), s.level)
 	req.mark(newest, reach.newest)
 	req.mark(movable, moves)
+	if p.ruleSet.Follows() && !req.sourced && in.untimedAfter(when.Time) {
+		return s.takeUnplaced(rec, p, c, req, !in.untimedAfter(when.Time+when.Tolerance))
+	}
 	if reach.lowest == 0 && byArrival.overtaken {
 		return s.takeUnplaced(rec, p, c, req, !byArrival.far)
 	}

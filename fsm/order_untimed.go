@@ -15,6 +15,18 @@ func (st *step) untimed() bool {
 	return st.happened() == 0 && st.flags&^(toldTwice|mixed) == 0 && st.kind == stepReported
 }
 
+// untimedAfter reports whether an untimed step has arrived after a time. A step with that time may have happened before it, which
+// changes the previous values of both.
+func (in *instance) untimedAfter(at int64) bool {
+	h := &in.history
+	for seq := in.seq; seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed && h.at(seq).time > at; seq-- {
+		if h.at(seq).untimed() {
+			return true
+		}
+	}
+	return false
+}
+
 // sharedWithService reports whether an instance has had steps without a position.
 func (r *record) sharedWithService() bool {
 	all := r.positions.all()
