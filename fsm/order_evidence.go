@@ -176,6 +176,9 @@ func (st *step) when(seq uint64, tolerance int64) timeline.Step {
 	return s
 }
 
+// unplaced reports whether a step has come late, and could not take its place.
+func (st *step) unplaced() bool { return st.is(arrivedLate) && !st.is(movable) }
+
 // sameMoment reports whether two steps are changes of one transaction.
 func (st *step) sameMoment(o *step) bool {
 	return st.database != 0 && st.database == o.database && st.happened() == o.happened()
