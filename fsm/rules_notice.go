@@ -20,8 +20,9 @@ func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, re
 	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
 	mayRace := o.GetPosition() != nil && rec.sharedWithService()
 	st := &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
-	if !mayRace { // a service and a source give one event two times
-		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
+	st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
+	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
+		st.EventTime -= p.rules.tolerance
 	}
 	in.rules, changed = p.ruleSet.Notice(in.rules, st)
 	if changed {

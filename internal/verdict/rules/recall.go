@@ -159,7 +159,7 @@ func (c *check) follow(r *rule) {
 }
 
 // Notice takes the previous values and the keys from a record that is no step, and reports whether that has changed anything. st has
-// no action, and the number of the step before the record. Its event time is 0 unless it compares with those of the steps.
+// no action, and the number of the step before the record. The record may include each step up to the event time of st.
 func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, changed bool) {
 	before := slices.Clone(state.GetRecall().GetEntries())
 	c := s.begin(state, st)
