@@ -113,6 +113,10 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 
 // takeUnplaced is the end of placeStep for a late step that cannot take its place. near is set if it is late only within the tolerance.
 func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) (res Result, done bool) {
+	if p.ruleSet.Follows() && rec.live.repeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
+		s.noticeLate(p, rec, c, req)
+		return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged), true
+	}
 	steps, err := s.planSteps(nil, rec.key, p, rec.live.state, c)
 	switch {
 	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):

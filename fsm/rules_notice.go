@@ -56,13 +56,31 @@ func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *requ
 	s.put(rec)
 }
 
-// dataUntil returns the data of the recent steps that happened by a time, the latest first.
-func (in *instance) dataUntil(at int64) (list []rules.Data) {
+// repeatsEarlierState reports whether a late record names only the state that the instance had at its time.
+func (in *instance) repeatsEarlierState(c *statev1.Step, req *request) bool {
+	from, to := c.GetObservation().GetFromState(), c.GetToState()
+	if c.GetAction() != "" || from != "" && from != to {
+		return false
+	}
+	earlier := in.stepsUntil(req.eventTime)
+	return len(earlier) > 0 && earlier[0].t.To == to
+}
+
+// stepsUntil returns the recent steps that happened by a time, the latest first.
+func (in *instance) stepsUntil(at int64) (list []*step) {
 	h := &in.history
 	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
 		if st := h.at(seq); st.when(seq, 0).Time <= at {
-			list = append(list, st.data)
+			list = append(list, st)
 		}
+	}
+	return list
+}
+
+// dataUntil returns the data of the result of stepsUntil.
+func (in *instance) dataUntil(at int64) (list []rules.Data) {
+	for _, st := range in.stepsUntil(at) {
+		list = append(list, st.data)
 	}
 	return list
 }
