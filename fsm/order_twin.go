@@ -37,7 +37,8 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	if twin := in.history.at(seq); p.ruleSet.Differ(cmp.Or(next.t.Action, twin.t.Action), twin.data, next.data) {
 		s.countDropped(rec.key, rec, c, effect(ledger.DataDiffers))
 	}
-	if seq == 1 {
+	losesRecall := p.ruleSet.Follows() && in.history.at(seq).is(barrier) // the joined step would let a replay cross the barrier
+	if seq == 1 || losesRecall {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}
 	draft := *in
