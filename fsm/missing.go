@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -331,7 +332,7 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 		in.editPossible().Unplaced = true
 		m.put(rec)
 	}
-	if !m.active() || in.rules.GetBroken() == 0 {
+	if !m.active() || !p.mayHaveBroken(in) {
 		return
 	}
 	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived)
@@ -339,6 +340,12 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks
 	m.put(rec)
+}
+
+// mayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration
+// has changed, but the history keeps its findings.
+func (p *specState) mayHaveBroken(in *instance) bool {
+	return in.rules.GetBroken() != 0 || p.ruleSet.Follows() && in.worst == conformance.Forbidden
 }
 
 // MissingStep is a step that an instance lacks.

@@ -45,7 +45,7 @@ func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *requ
 	}
 	in.rules, _ = p.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
 	in.bar()
-	if in.rules.GetBroken() != 0 {
+	if p.mayHaveBroken(in) {
 		marks := in.missing
 		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
 		in.missing = append(slices.Clip(marks), late)
