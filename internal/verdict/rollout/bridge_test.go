@@ -42,6 +42,7 @@ func TestBridge(t *testing.T) {
 	rule := func(fields string) string { return "data: {n: number}\nrules: [{name: r, " + fields + "}]" }
 	const suspended, checked = `suspended: [rule "r"]`, "suspended: []"
 	once := rule("action: pay, require: count.pay == 0")
+	previous, every := rule("action: ship, require: data.n > last.n"), rule("action: ship, for_every: [n], require: count.pay == 1")
 	for name, tt := range map[string]struct{ old, next, want string }{
 		"the same rule":         {ships + once, packs + once, "require: count.pay == 0"},
 		"a renamed rule":        {ships + once, packs + strings.Replace(once, "name: r", "name: q", 1), checked},
@@ -64,6 +65,15 @@ func TestBridge(t *testing.T) {
 		"any state": {"transitions: [[new, pay, paid], {action: note, in: any}]", ships, "{action: note, in: [new, paid, sent]}"},
 		"internal":  {"transitions: [[new, __internal__, due], [due, pay, settled]]", ships, "paid | settled"},
 		"parts":     {fmt.Sprintf(parts, "paid", "ship"), fmt.Sprintf(parts, "settled", "send"), "paid | settled"},
+
+		"a previous value in both":  {ships + previous, packs + previous, checked},
+		"another use of it":         {ships + previous, ships + rule("action: ship, require: data.n == last.n"), "(data.n > last.n) || (data.n == last.n)"},
+		"a new previous value":      {ships + rule("action: ship, require: data.n > 0"), ships + previous, suspended},
+		"a dropped previous value":  {ships + previous, ships + rule("action: ship, require: data.n > 0"), suspended},
+		"a new rule that reads one": {ships, packs + rule("action: pack, require: data.n > last.n"), suspended},
+		"for_every in both":         {ships + every, packs + every, `for_every: ["n"]`},
+		"a new for_every":           {ships + rule("action: ship, require: count.pay == 1"), ships + every, suspended},
+		"for_every in place of per": {ships + strings.Replace(every, "for_every", "per", 1), ships + every, suspended},
 
 		"learned":         {ships + "model: learned", packs, "a learned model"},
 		"initial state":   {ships, packs + "initial_state: paid", "the initial state changes"},
