@@ -10,6 +10,7 @@ const (
 
 var (
 	DrawTill           = drawTill
+	DrawRecallingTill  = drawRecallingTill
 	DrawTillStep       = drawTillStep
 	DrawCatalogCommand = catalogCommand
 

@@ -133,6 +133,9 @@ func (l *life) readInstance(v *fsm.InstanceView) string {
 		if step.Place > v.Seq && l.books.exact {
 			l.failf("step %d of %s has no place", seq, v.Key.ID)
 		}
+		for _, f := range step.Findings.List() {
+			l.seen[f.Rule+" "+f.Kind.String()]++
+		}
 		values = append(values, api.Step(step))
 	}
 	return l.text(values...)

@@ -39,7 +39,11 @@ func example[T any](l *life, draw func(*rapid.T) T) T {
 
 func (l *life) drawSpecification(w workflow) *typesv1.Specification {
 	text := fsm.Till + pick(l, "", fsm.TillEnded, fsm.TillEnded) + pick(l, "", "  - {action: count, in: [open, locked]}\n")
-	text += example(l, fsm.DrawTill)
+	draw := fsm.DrawTill
+	if l.level() >= feature.Previous && l.oneIn(2) {
+		draw = fsm.DrawRecallingTill
+	}
+	text += example(l, draw)
 	text += pick(l, "", "history_limit: 2\n", "history_limit: 12\n")
 	text += pick(l, "", "prune_timeout: 1m\n", "prune_timeout: 10m\nprunable_states: all\n")
 	text += pick(l, "", "cause_timeout: 10s\n")

@@ -152,7 +152,8 @@ func (l *life) burst() {
 		for range n {
 			step := l.drawStep(key)
 			step.After = causes
-			if !l.oneIn(20) {
+			// With previous values, no step can pass an untimed one, and each such step costs a walk through the history.
+			if !l.oneIn(20) || n > fsm.MaxRemembered {
 				step.EventTime = timestamppb.New(l.now)
 			}
 			batch = append(batch, request{key, l.stepCommand(step)})

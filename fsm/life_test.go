@@ -81,7 +81,10 @@ const (
 	idsForgotten = "OUTCOME_UNKNOWN"
 )
 
-var mustMeet = []string{versionGone, moved, lateStep, withdrawal, reportsLost, historyCut, idsForgotten}
+var mustMeet = []string{
+	versionGone, moved, lateStep, withdrawal, reportsLost, historyCut, idsForgotten,
+	"previous REPORT_KIND_RULE_BROKEN", "previous REPORT_KIND_RULE_UNCHECKED", "every REPORT_KIND_RULE_BROKEN", "every REPORT_KIND_RULE_UNCHECKED",
+}
 
 // An activity is something that can happen in a life. weight is how often it does.
 type activity struct {

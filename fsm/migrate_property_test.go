@@ -15,13 +15,25 @@ import (
 func oneOf(t *rapid.T, list ...string) string { return rapid.SampledFrom(list).Draw(t, "") }
 
 // drawTill draws a version of till. Versions share rules, in any order, and change them.
-func drawTill(t *rapid.T) string {
+func drawTill(t *rapid.T) string { return drawTillWith(t) }
+
+// drawRecallingTill is drawTill with a previous value, a product and for_every.
+func drawRecallingTill(t *rapid.T) string {
+	return drawTillWith(t,
+		"{name: previous, action: [put, take], "+oneOf(t, "", "per: [k], ")+"require: data.n "+oneOf(t, "!= last.n", "* 2 > last.n")+"}",
+		"{name: every, action: lock, for_every: [k], require: "+oneOf(t, "count.take >= count.put", "last.n > 1")+"}",
+	)
+}
+
+// drawTillWith leaves none of the further rules out. Whether a step without a field makes its previous value unknown depends on all rules.
+func drawTillWith(t *rapid.T, more ...string) string {
 	list := rapid.Permutation([]string{
 		oneOf(t, covered, "{name: covered, action: take, require: sum.take.n <= sum.put.n}", "{name: covered, action: take, require: data.n < last.put.n}"),
 		"{name: once, action: put, " + oneOf(t, "", "when: data.n > 1, ", "when: count.take > 0, ") + "per: [" + oneOf(t, "k", "n") + "], require: count.put == 0}",
 		"{name: soon, action: put, " + oneOf(t, "", "", "when: state == 'open', ", "when: sum.put.n > 1, ") + "expect: lock, within: " + oneOf(t, "5m", "2m") + "}",
 		"{name: back, action: take, per: [k], within: 4m, expect: " + oneOf(t, "put", "[put, take]") + "}",
 	}).Draw(t, "rules")
+	list = append(list, more...)
 	return oneOf(t, "", "  - {from: locked, action: put, to: locked}\n") + byName + withRules(list[rapid.IntRange(0, 3).Draw(t, "without"):]...) +
 		oneOf(t, "", "transition_timeout: 2m\n", "transition_timeout: 6m\n") + oneOf(t, "", "timeouts: {open: 5m}\n", "timeouts: {open: 3m, locked: none}\n") +
 		oneOf(t, "", "on_error: {rule: accept}\n")
@@ -67,10 +79,11 @@ func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
 				rt.Fatalf("%s:\ngot  %v\nwant %v", what, got, want)
 			}
 		}
-		next := drawTill(rt)
-		w, twin := twins(t, rt, drawTill(rt), next, func(w *tills) {
+		draw := rapid.SampledFrom([]func(*rapid.T) string{drawTill, drawRecallingTill}).Draw(rt, "rules")
+		next := draw(rt)
+		w, twin := twins(t, rt, draw(rt), next, func(w *tills) {
 			if rapid.IntRange(0, 5).Draw(rt, "detour") == 5 {
-				w.migrate(drawTill(rt))
+				w.migrate(draw(rt))
 			}
 		})
 		old := w.view("a")
@@ -106,8 +119,9 @@ func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
 
 func TestTrialFindsWhatTheNewVersionWouldHave(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		next := drawTill(rt)
-		w, twin := twins(t, rt, drawTill(rt), next, func(*tills) {})
+		draw := rapid.SampledFrom([]func(*rapid.T) string{drawTill, drawRecallingTill}).Draw(rt, "rules")
+		next := draw(rt)
+		w, twin := twins(t, rt, draw(rt), next, func(*tills) {})
 		var want []string
 		for seq := uint64(1); seq <= w.view("a").Seq; seq++ {
 			was, _ := w.view("a").Step(seq)
