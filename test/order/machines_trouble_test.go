@@ -63,14 +63,17 @@ func (m *machines) erase(id string) {
 	}
 }
 
-func (m *machines) restore() {
+func (m *machines) restore() { m.restoreFrom(true) }
+
+// restoreFrom is restore. Unless the backup is whole, steps may have been lost since.
+func (m *machines) restoreFrom(whole bool) {
 	dir := backup.Dir(m.TempDir())
 	manifest, err := backup.Create(m.Context(), m.forBackups(), dir, m.now, func(int) {})
 	m.must(err)
 	m.form(m.dice.between(1, 3))
 	m.restoring = true
 	defer func() { m.restoring = false }()
-	_, err = backup.Restore(m.Context(), m.forBackups(), dir, manifest.Name, backup.RestoreOptions{NothingLost: true, Progress: func(int) {}})
+	_, err = backup.Restore(m.Context(), m.forBackups(), dir, manifest.Name, backup.RestoreOptions{NothingLost: whole, Progress: func(int) {}})
 	m.must(err)
 }
 

@@ -3,6 +3,8 @@
 // A seed makes specifications, the stories of instances, and the messages in which reporters tell these stories. A play delivers the
 // messages to a system, and disturbs the system meanwhile. The oracle is `spex log check` on the sorted log. It knows nothing of how a
 // late step takes its place: change it only after the manual.
+//
+// The wallets have another oracle: the simulated system knows which of its steps is wrong.
 package order
 
 import (
