@@ -77,6 +77,9 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 	reach := in.reachOf(&when, req, p.rules.tolerance, s.mayFollowAdoption(rec, p, c, req), s.level)
 	req.mark(newest, reach.newest)
 	req.mark(movable, moves)
+	if p.ruleSet.Follows() && !req.sourced && in.untimedAfter(when.Time) {
+		return s.takeUnplaced(rec, p, c, req, !in.untimedAfter(when.Time+when.Tolerance))
+	}
 	if reach.lowest == 0 && byArrival.overtaken {
 		return s.takeUnplaced(rec, p, c, req, !byArrival.far)
 	}
@@ -110,6 +113,10 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 
 // takeUnplaced is the end of placeStep for a late step that cannot take its place. near is set if it is late only within the tolerance.
 func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) (res Result, done bool) {
+	if p.ruleSet.Follows() && rec.live.repeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
+		s.noticeLate(p, rec, c, req)
+		return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged), true
+	}
 	steps, err := s.planSteps(nil, rec.key, p, rec.live.state, c)
 	switch {
 	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):
@@ -245,6 +252,7 @@ func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1
 	case v.refused != nil:
 		return Result{Err: v.refused}, true
 	case v.addsNothing(seq):
+		s.noticeLate(p, rec, c, req)
 		return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged), true
 	}
 	return s.acknowledgeRevised(rec, v, seq, *req), true
