@@ -122,6 +122,12 @@
 //     are withdrawn in place. That cannot be undone, so the mark then stays although its step comes.
 //   - A refused step of an unknown instance leaves no record, or wrong identifiers would fill the memory.
 //
+// # Previous values
+//
+// A total is the same in any order, but a previous value is not, and any record can change it. So a specification that reads one needs
+// more care (rules.Set.Follows): a record that is no step still gives its values, and no replay crosses it (rules_notice.go); a step that
+// cannot take its place leaves its fields unknown; and a mark matters only until the next step with the field.
+//
 // # Look-ups
 //
 // Bisimilarity cannot tell approved from denied if both have the same future. So where the names are the

@@ -303,6 +303,9 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 		if bases := in.bases(first); len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
 			first = bases[0].Seq + 1
 		}
+		if res, done = m.joinTwinIn(rec, p, draft, c, &placed, first); done {
+			return res, true
+		}
 		if res, done = m.insertStep(rec, p, draft, c, &placed, first); done {
 			return res, true
 		}

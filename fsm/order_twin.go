@@ -24,6 +24,12 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 			return res, true
 		}
 	}
+	return s.joinTwinIn(rec, p, *in, c, req, in.seq)
+}
+
+// joinTwinIn is joinTwin for a request that begins nothing, and for a draft that differs from the instance from the step lowest on.
+func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
+	in := rec.live
 	before := in.lastWithEvidence()
 	req.mark(mixed, before != nil && (before.is(mixed) || before.is(ofSource) != req.is(ofSource)))
 	if !req.is(mixed) {
@@ -41,9 +47,8 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	if seq == 1 || losesRecall {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}
-	draft := *in
 	draft.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
-	v := s.revise(rec, p, &draft, seq)
+	v := s.revise(rec, p, &draft, min(seq, lowest))
 	if v == nil || v.refused != nil {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}

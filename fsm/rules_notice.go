@@ -20,7 +20,9 @@ func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, re
 	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
 	mayRace := o.GetPosition() != nil && rec.sharedWithService()
 	st := &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
-	st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
+	if !in.rules.GetEventClock() { // the order of a log is certain
+		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
+	}
 	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
 		st.EventTime -= p.rules.tolerance
 	}

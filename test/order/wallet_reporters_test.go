@@ -47,9 +47,8 @@ var troublesOf = map[teller][]string{
 	byService: {late, behindUntimed, dropped, resent, lacksField, lostInRestore},
 	byLearner: {late, dropped, resent, lacksField, lostInRestore},
 	bySource:  {late, lacksField, adopted, gap},
-	// A request that ends the mark of a missing step is not joined with its twin. So these tellers have no such request.
-	byBoth: {late},
-	byRow:  {late, dropped},
+	byBoth:    {late, dropped, resent},
+	byRow:     {late, dropped, resent},
 }
 
 // The mappings of a source.
