@@ -67,18 +67,25 @@ type memory struct {
 	values []value
 	// since is the earliest step that has given a previous value. It is 0 if a field has none.
 	since uint64
-	// unsure is set if the previous values can confirm a step, but cannot refute it.
-	unsure *cause
+	// unsure is set if the previous values can confirm a step, but cannot refute it. doubted is then the place of such a value in
+	// program.previous. A pointer here would move the values of every rule to the heap.
+	unsure  bool
+	doubted int
+}
+
+// whyUnsure returns the cause for a memory that is unsure.
+func (r *rule) whyUnsure(m memory) *cause {
+	return &cause{reason: previousUnknown, field: r.previous[m.doubted].Field}
 }
 
 // despiteUnsure returns the result v of a rule, or an unknown value if the rule is false only by previous values that are unsure.
 func (c *check) despiteUnsure(r *rule, m memory, v value) value {
-	if m.unsure == nil || v != truth(false) {
+	if !m.unsure || v != truth(false) {
 		return v
 	}
 	sure := memory{values: slices.Clone(m.values[:len(r.totals)]), since: m.since}
 	for range r.previous {
-		sure.values = append(sure.values, value{unknown: m.unsure})
+		sure.values = append(sure.values, value{unknown: r.whyUnsure(m)})
 	}
 	return c.holdsFor(r, sure)
 }
@@ -101,7 +108,7 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 		m.values = append(m.values, v.value)
 		m.since = min(m.since, v.seq)
 		if v.unsure || mayLackSteps || v.mayInclude(c.Step) {
-			m.unsure = &cause{reason: previousUnknown, field: r.previous[i].Field}
+			m.unsure, m.doubted = true, i
 		}
 	}
 	return m

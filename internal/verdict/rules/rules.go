@@ -357,8 +357,8 @@ func (c *check) trigger(r *rule, key string, m memory) *cause {
 		return selected.unknown
 	case len(r.Expect) == 0:
 		return c.require(r, key, m)
-	case m.unsure != nil:
-		return m.unsure
+	case m.unsure:
+		return r.whyUnsure(m)
 	}
 	return c.open(r.index, key, r.run(c.Step, m.values))
 }
