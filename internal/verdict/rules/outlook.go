@@ -77,7 +77,8 @@ func treeOf(code []instruction) *node {
 func (f *Forecaster) Outlook(facts Facts) (results Outlook) {
 	g := guess{Facts: facts}
 	for more := true; more; more = g.next() {
-		if f.left--; f.left < 0 {
+		isSound := results&(MayPass|MayBreak) == MayPass|MayBreak // lint has nothing to say of such a rule
+		if f.left--; f.left < 0 || isSound {
 			return anyResult
 		}
 		if result := f.resultOf(&g); !g.contradicts {

@@ -28,6 +28,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 	l.paths = pathsOf(l.initial, l.transitions, l.leaving)
 	unused := maps.Clone(s.Data)
 	for i, r := range s.Rules {
+		l.forecast = rules.NewForecaster(code[i], r.Require == "")
 		steps, applies := l.selected(s, r, code[i])
 		switch {
 		case !applies:
@@ -76,6 +77,8 @@ type linter struct {
 	leaving     map[string][]spec.Transition
 	final       map[string]bool
 	paths       *paths
+	// forecast is for the present rule.
+	forecast *rules.Forecaster
 }
 
 func (l *linter) add(severity spec.Severity, code, hint, format string, args ...any) {
@@ -88,7 +91,7 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 	case !readsEarlier && !reads(code, "data", "meta", "time", "state"):
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
 	case l.outlook(r, code):
-	case alwaysHolds(code):
+	case l.alwaysHolds():
 		l.add(spec.Warning, "CONSTANT_RULE", "check its && and ||, and its comparisons", "no step can break rule %q", r.Name)
 	case readsEarlier:
 	case len(r.Per) > 0:
@@ -156,7 +159,7 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 			continue
 		}
 		done[in.Action] = true
-		if !mayBeUncheckedWithout(r, code, in.Action) {
+		if !l.mayBeUncheckedWithout(in.Action) {
 			continue
 		}
 		possible, _ := l.explore([]string{l.initial}, []string{in.Action}, rules.ByState(code))
@@ -174,7 +177,6 @@ func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
 	if at < 0 {
 		return
 	}
-	f := rules.NewForecaster(code, r.Require == "")
 	onlyBegun := func(action string) (least, most int) {
 		if action == spec.Initialisation {
 			return 1, 1
@@ -182,7 +184,7 @@ func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
 		return 0, 0
 	}
 	for _, t := range l.leaving[l.initial] {
-		if slices.Contains(r.Actions, t.Action) && isUnchecked(f.Outlook(rules.Facts{State: t.To, First: true, Earlier: onlyBegun})) {
+		if slices.Contains(r.Actions, t.Action) && isUnchecked(l.forecast.Outlook(rules.Facts{State: t.To, First: true, Earlier: onlyBegun})) {
 			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with !has(%s) ||, or give that value a default with ?:", rules.LastSource(code[at].Field)),
 				"rule %q is unchecked for a %q that is the first step", r.Name, t.Action)
 			return

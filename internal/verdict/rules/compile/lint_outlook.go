@@ -13,12 +13,11 @@ import (
 
 // outlook reports a rule that can never hold or never be checked, at the steps that the specification allows. It returns whether it did.
 func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported bool) {
-	f := rules.NewForecaster(code, r.Require == "")
 	// A rule that requires false forbids the steps that when selects.
 	isBan := r.Require == "false"
 	var all rules.Outlook
 	for _, action := range r.Actions {
-		results := l.resultsAt(f, r, code, action, false)
+		results := l.resultsAt(r, code, action, false)
 		all |= results
 		switch {
 		case isUnchecked(results):
@@ -28,7 +27,7 @@ func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported boo
 			continue
 		case neverHolds(results):
 			l.add(spec.Warning, "RULE_NEVER_HOLDS", neverHoldsHint(r, code), "rule %q fails at every %q that it checks", r.Name, action)
-		case l.resultsAt(f, r, code, action, true) == rules.MayBreak:
+		case l.resultsAt(r, code, action, true) == rules.MayBreak:
 			l.add(spec.Warning, "RULE_NEVER_HOLDS", "count and sum have only the earlier steps", "rule %q fails at the first %q of every instance", r.Name, action)
 		default:
 			continue
@@ -72,10 +71,10 @@ func reads(code []*typesv1.Instruction, operands ...string) bool {
 	return slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return slices.Contains(operands, in.Op) })
 }
 
-// alwaysHolds reports whether no step can break a condition, not even a forbidden one.
-func alwaysHolds(code []*typesv1.Instruction) bool {
+// alwaysHolds reports whether no step can break the rule, not even a forbidden one.
+func (l *linter) alwaysHolds() bool {
 	anySteps := rules.Facts{Earlier: func(string) (least, most int) { return 0, math.MaxInt }}
-	return rules.NewForecaster(code, false).Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
+	return l.forecast.Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
 }
 
 // laterStep reports a sum of steps that can only follow those that a rule checks. A count of such steps may be there to forbid them.
@@ -89,21 +88,21 @@ func (l *linter) laterStep(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// mayBeUncheckedWithout reports whether a rule may be unchecked if no step with an action has come.
-func mayBeUncheckedWithout(r spec.Rule, code []*typesv1.Instruction, action string) bool {
+// mayBeUncheckedWithout reports whether the rule may be unchecked if no step with an action has come.
+func (l *linter) mayBeUncheckedWithout(action string) bool {
 	earlier := func(counted string) (least, most int) {
 		if counted == action {
 			return 0, 0
 		}
 		return 0, math.MaxInt
 	}
-	return rules.NewForecaster(code, r.Require == "").Outlook(rules.Facts{Earlier: earlier})&rules.MayBeUnchecked != 0
+	return l.forecast.Outlook(rules.Facts{Earlier: earlier})&rules.MayBeUnchecked != 0
 }
 
 // resultsAt returns the results that a rule may have at the steps with an action, or only at the first such step of an instance.
-func (l *linter) resultsAt(f *rules.Forecaster, r spec.Rule, code []*typesv1.Instruction, action string, onlyFirst bool) (results rules.Outlook) {
+func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action string, onlyFirst bool) (results rules.Outlook) {
 	if action == spec.Initialisation {
-		return f.Outlook(rules.Facts{State: l.initial, First: true, Earlier: func(string) (least, most int) { return 0, 0 }})
+		return l.forecast.Outlook(rules.Facts{State: l.initial, First: true, Earlier: func(string) (least, most int) { return 0, 0 }})
 	}
 	keyed, readsState := len(r.Per)+len(r.ForEvery) > 0, reads(code, "state")
 	tried := map[string]bool{}
@@ -125,7 +124,7 @@ func (l *linter) resultsAt(f *rules.Forecaster, r spec.Rule, code []*typesv1.Ins
 		}
 		if key := describe(facts, code); !tried[key] {
 			tried[key] = true
-			results |= f.Outlook(facts)
+			results |= l.forecast.Outlook(facts)
 		}
 	}
 	return results

@@ -53,7 +53,7 @@ func (p *paths) reach(todo []string) map[string]bool {
 }
 
 func (p *paths) goesOnUnseen(state string) bool {
-	return slices.ContainsFunc(p.with[spec.Internal], func(t spec.Transition) bool { return t.From == state })
+	return slices.ContainsFunc(p.leaving[state], func(t spec.Transition) bool { return t.Action == spec.Internal })
 }
 
 // mayPrecede reports whether a step with one action can come before a step with another.
