@@ -82,31 +82,37 @@ func (p *program) withValues(values []string) (text string, ok bool) {
 	return filled.text, enough && len(values) == 0
 }
 
-// workedOut returns the two sides of a comparison with products, for the values of a finding, as the end of a sentence. It returns ""
-// for any other expression, whose sides a reader can work out.
+// workedOut returns the comparisons with products, with what their sides come to for the values of a finding, as the end of a sentence.
+// A reader can work out the other comparisons.
 func (p *program) workedOut(values []string) string {
-	code := slices.Clone(p.code)
-	last := len(code) - 1
+	filled := slices.Clone(p.code)
+	if _, _, fits := falseFor(filled, values, func(_ *typesv1.Instruction, v value) value { return v }); !fits {
+		return ""
+	}
 	multiplies := func(in instruction) bool { return in.Op == "*" }
 	hasTime := func(in instruction) bool {
 		return in.Type == typesv1.DataType_DATA_TYPE_TIME || in.Type == typesv1.DataType_DATA_TYPE_DURATION
 	}
-	compares := func(in instruction) bool { return in.operands == 2 && looseness[in.Op] == looseness["=="] }
-	if !compares(code[last]) || !slices.ContainsFunc(code, multiplies) || slices.ContainsFunc(code, hasTime) {
+	var comparisons []string
+	for end, in := range p.code {
+		if in.operands != 2 || looseness[in.Op] != looseness["=="] {
+			continue
+		}
+		second := beginning(p.code[:end])
+		first := beginning(p.code[:second])
+		sides := p.code[first:end]
+		if !slices.ContainsFunc(sides, multiplies) || slices.ContainsFunc(sides, hasTime) || !isNumber(treeOf(p.code[first:second])) {
+			continue
+		}
+		a, b := evaluate(filled[first:second], nil, nil, nil), evaluate(filled[second:end], nil, nil, nil)
+		if a.unknown == nil && b.unknown == nil {
+			comparisons = append(comparisons, a.n.decimal()+" "+in.Op+" "+b.n.decimal())
+		}
+	}
+	if len(comparisons) == 0 {
 		return ""
 	}
-	second := beginning(code[:last])
-	if !isNumber(treeOf(code[:second])) {
-		return ""
-	}
-	if _, _, fits := falseFor(code, values, func(_ *typesv1.Instruction, v value) value { return v }); !fits {
-		return ""
-	}
-	a, b := evaluate(code[:second], nil, nil, nil), evaluate(code[second:last], nil, nil, nil)
-	if a.unknown != nil || b.unknown != nil {
-		return ""
-	}
-	return " (" + a.n.decimal() + " " + code[last].Op + " " + b.n.decimal() + ")"
+	return " (" + strings.Join(comparisons, ", ") + ")"
 }
 
 // isNumber reports whether an expression without times and durations is a number.
