@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/model"
@@ -17,6 +20,11 @@ import (
 // returns when it has finished all shards, or has done enough for one call. It changes nothing.
 func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
 	err := n.catalog.needLevel(ctx, fsm.LevelRules, "a dry run")
+	for _, r := range s.GetRules() { // a node of an earlier release would find such a rule invalid
+		if level := rules.Level(r); level >= feature.Arithmetic && err == nil {
+			err = n.catalog.needLevel(ctx, level, fmt.Sprintf("a dry run with the rule %q", r.GetName()))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

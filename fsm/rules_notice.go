@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -13,24 +14,54 @@ import (
 
 // noticeData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
 func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, req *request) (changed bool) {
-	if req.data == "" || !p.ruleSet.Follows() {
+	in := rec.live
+	if req.data == "" || s.entry.level < feature.Previous {
 		return false
 	}
-	in := rec.live
+	changed = in.noteStepless()
+	if !p.ruleSet.Follows() {
+		return changed
+	}
 	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
 	mayRace := o.GetPosition() != nil && rec.sharedWithService()
 	st := &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
+	st.OfRow = o.GetReading().GetDatabase() != 0
 	if !in.rules.GetEventClock() { // the order of a log is certain
 		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
 	}
 	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
 		st.EventTime -= p.rules.tolerance
 	}
-	in.rules, changed = p.ruleSet.Notice(in.rules, st)
-	if changed {
+	var noticed bool
+	in.rules, noticed = p.ruleSet.Notice(in.rules, st)
+	if noticed {
 		in.bar()
 	}
-	return changed
+	return changed || noticed
+}
+
+// noteStepless notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
+// was not known.
+func (in *instance) noteStepless() bool {
+	if in.hasStepless() {
+		return false
+	}
+	in.rows.Drop(rules.NoAction)
+	return true
+}
+
+// hasStepless reports whether the history may lack records that had data, and were no step. A sender that names states sends many.
+func (in *instance) hasStepless() bool {
+	if slices.Contains(in.rows.Record.GetUnrecorded(), rules.NoAction) {
+		return true
+	}
+	h := &in.history
+	for seq := max(h.first, 2); h.has(seq); seq++ { // any sender names the state of a beginning
+		if st := h.at(seq); st.kind != stepReported || st.is(ofSource) && st.is(namedState) {
+			return true
+		}
+	}
+	return false
 }
 
 // noticeLate is noticeData for a record that happened before the latest step. No replay can give it a place. So if it tells

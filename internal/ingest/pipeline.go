@@ -77,7 +77,7 @@ type Options struct {
 	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
 	// Memos keeps what the source remembers. With nil, it remembers nothing.
 	Memos Memos
-	// Relaying is needed if the source has steps.
+	// Relaying is needed if the source has steps. Without it, a skipped record marks no instance.
 	Relaying Relaying
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
@@ -360,6 +360,19 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		return err
 	}
 	p.specs.refresh(ctx)
+	lost, err := p.mapAndPass(r, stepsOf)
+	if err != nil || len(lost) == 0 || p.Relaying == nil {
+		return err
+	}
+	// A mark without a time stands between the steps that arrive before it and those after it.
+	if err := p.flush(ctx); err != nil {
+		return err
+	}
+	return memory{p}.persist(ctx, func(ctx context.Context) error { return p.Relaying.MarkMissing(ctx, lost) })
+}
+
+// mapAndPass is the part of take that needs the mapper. It returns the result of Mapper.TakeLost.
+func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) ([]*spexv1.MissingStep, error) {
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	p.mapper.Outcome = mapping.Outcome{}
@@ -378,10 +391,10 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 			err = fmt.Errorf("%w (%s)", err, hint)
 		}
 		if err := p.badRecord(mapping.PlaceOf(r), err); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return p.pass(steps, r)
+	return p.mapper.TakeLost(r), p.pass(steps, r)
 }
 
 // pass queues the steps of a record, or shows them to Look.

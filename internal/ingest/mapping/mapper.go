@@ -34,6 +34,8 @@ type Mapper struct {
 	steps      []*spexv1.TransitionRequest
 	err        error
 	lastMissed []string
+	// lost has the steps of a bad record that TakeLost returns.
+	lost []*spexv1.MissingStep
 	// children has those of steps that OfChild is true for.
 	children []*spexv1.TransitionRequest
 	// stream is that of the last record, and source its name in a position.
@@ -125,6 +127,7 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 		if p.err != nil && !(s.tied && s.role == child) {
 			return nil, p.err
 		} else if p.err != nil {
+			p.noteLost(s, r)
 			failure, p.steps, p.err = cmp.Or(failure, p.err), p.steps[:first], nil
 		}
 	}

@@ -87,9 +87,10 @@ func (r *Reading) Plan(c eventlog.Case) Plan {
 }
 
 // Stepless returns the events that come right before the i-th step of a plan, and that rules need although they are no steps: they may
-// give a field its previous value. For the number of the steps, it returns the events after the last one.
+// give a field its previous value. For the number of the steps, it returns the events after the last one. r is nil for a plan that comes
+// from no log.
 func (r *Reading) Stepless(p *Plan, i int) (events []*eventlog.Event) {
-	if !r.follows {
+	if r == nil || !r.follows {
 		return nil
 	}
 	from, to := 0, len(p.Events)

@@ -206,7 +206,7 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		if f.FieldSeq != 0 {
 			return fmt.Sprintf("it depends on %s, which has no valid %q.", place, f.Field)
 		}
-		return fmt.Sprintf("the previous %q is unknown. A step came late, or the instance was adopted, resynchronised, mocked or migrated.", f.Field)
+		return fmt.Sprintf("the previous %q is unknown. A step came late, a record without a step may include this one, or the instance was adopted, resynchronised, mocked or migrated.", f.Field)
 	case noTotals:
 		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
 	case pastTime:

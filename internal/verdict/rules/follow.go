@@ -99,7 +99,7 @@ func (r *rule) testsFor(field string) bool {
 
 // after returns the previous value that the step leaves behind, in place of an old one.
 func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
-	v := recalled{value: c.data(operand.Field, operand.Type), seq: c.Seq, unsure: c.Gap != nil || c.Unsure}
+	v := recalled{value: c.data(operand.Field, operand.Type), seq: c.Seq, unsure: c.Gap != nil || c.Unsure, shown: c.shown}
 	switch {
 	case c.Action == NoAction && v.value == old.value:
 		return old
@@ -111,9 +111,9 @@ func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
 		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field, seq: c.Seq}}
 	}
 	if c.Action == NoAction {
-		v.shown = max(c.EventTime, old.shown)
+		v.shown, v.ofRow = max(c.EventTime, old.shown), c.OfRow
 	} else if old.mayInclude(c.Step) {
-		v.shown = old.shown
+		v.shown, v.ofRow = old.shown, old.ofRow
 		v.unsure = v.unsure || old.unsure || v.value != old.value
 	}
 	return v

@@ -128,7 +128,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
 	replayed := Clone(state)
 	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsIdle())
-	unsure := c.rebuilt.Follows() && p.Unrecorded(NoAction)
+	lacksRecords := c.lacksRecords(p)
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
 			seq, p.First = p.Last, p.Last
@@ -136,7 +136,9 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 			replayed = Clone(state)
 		}
 		st := p.Step(seq)
-		st.Unsure = unsure
+		if lacksRecords {
+			st.Unsure, st.shown = true, p.Now
+		}
 		m.Work += (1 + len(c.rebuilt.byAction[st.Action]) + len(c.rebuilt.following)) * weight(replayed)
 		replayed = c.rebuilt.Check(replayed, st).State
 	}
@@ -193,6 +195,9 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	}
 	return m
 }
+
+// lacksRecords reports whether records that were no step may have given values to a rule that is rebuilt.
+func (c *Change) lacksRecords(p Past) bool { return c.rebuilt.Follows() && p.Unrecorded(NoAction) }
 
 // forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.
 func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
@@ -327,7 +332,7 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 	if entries := c.carryEntries(old.GetRecall().GetEntries()); len(entries) > 0 {
 		state.Recall = &statev1.Recall{Entries: entries}
 	}
-	if p.First > 1 {
+	if p.First > 1 || c.lacksRecords(p) {
 		c.rebuilt.forget(state)
 	}
 	for _, d := range old.GetDeadlines() {

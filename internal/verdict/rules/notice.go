@@ -53,3 +53,10 @@ func (r *rule) repeats(operand *typesv1.Instruction, record Data, earlier []Data
 	}
 	return false
 }
+
+// echoes reports whether the step may be what has caused a previous value: a row has shown that value without a step, or began with it
+// in the same transaction, and the step gives the rule the same value.
+func (c *check) echoes(r *rule, operand *typesv1.Instruction, v recalled) bool {
+	byRow := v.ofRow || v.seq == 1 && c.Alongside != nil
+	return byRow && v.unknown == nil && slices.Contains(c.set.readers[operand.Field], r) && c.data(operand.Field, operand.Type) == v.value
+}

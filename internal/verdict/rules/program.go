@@ -41,9 +41,17 @@ var operandCounts = map[string]int{
 func Instructions(code []*typesv1.Instruction) []*typesv1.Instruction {
 	all := slices.Clip(code)
 	for _, c := range code {
-		all = append(all, c.GetTerm()...)
+		all = append(all, termOf(c)...)
 	}
 	return all
+}
+
+// termOf returns the term of a sum as a program.
+func termOf(sum *typesv1.Instruction) (code []*typesv1.Instruction) {
+	for _, c := range sum.GetTerm() {
+		code = append(code, &typesv1.Instruction{Op: c.GetOp(), Type: c.GetType(), Field: c.GetField(), Literals: c.GetLiterals()})
+	}
+	return code
 }
 
 // Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
@@ -127,7 +135,7 @@ func load(code []*typesv1.Instruction) (p program) {
 
 // loadTerm prepares the term of a sum, and reports whether it is valid.
 func (p *program) loadTerm(sum *typesv1.Instruction) bool {
-	term := load(sum.Term)
+	term := load(termOf(sum))
 	if p.terms == nil {
 		p.terms = map[*typesv1.Instruction][]instruction{}
 	}

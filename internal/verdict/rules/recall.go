@@ -35,20 +35,27 @@ type recalled struct {
 	// shown is the event time of a record that has set the value and is no step, or 0. No history has that record, so only this time
 	// tells that a step which arrives later did not follow it.
 	shown int64
+	// ofRow is Step.OfRow of that record.
+	ofRow bool
 }
 
 // mayInclude reports whether a step may have happened before the record that has shown the value, or in its transaction.
-func (v recalled) mayInclude(st *Step) bool { return v.shown != 0 && st.time() <= v.shown }
+func (v recalled) mayInclude(st *Step) bool {
+	return v.shown != 0 && (st.time() < v.shown || st.time() == v.shown && v.ofRow)
+}
 
 func (r *reader) recalled() recalled {
 	origin, shown := r.number(), r.number()
-	return recalled{seq: origin >> 1, unsure: origin&1 != 0, shown: int64(shown), value: r.value()}
+	return recalled{seq: origin >> 2, unsure: origin&1 != 0, ofRow: origin&2 != 0, shown: int64(shown), value: r.value()}
 }
 
 func appendRecalled(b []byte, v recalled) []byte {
-	origin := v.seq << 1
+	origin := v.seq << 2
 	if v.unsure {
 		origin |= 1
+	}
+	if v.ofRow {
+		origin |= 2
 	}
 	b = binary.AppendUvarint(b, origin)
 	b = binary.AppendUvarint(b, uint64(v.shown))
@@ -107,7 +114,7 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 	for i, v := range r.recall(make([]recalled, 0, 2), stored, lost) {
 		m.values = append(m.values, v.value)
 		m.since = min(m.since, v.seq)
-		if v.unsure || mayLackSteps || v.mayInclude(c.Step) {
+		if v.unsure || mayLackSteps || v.mayInclude(c.Step) || c.echoes(r, r.previous[i], v) {
 			m.unsure, m.doubted = true, i
 		}
 	}

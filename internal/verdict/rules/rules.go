@@ -167,8 +167,12 @@ type Step struct {
 	Unplaced bool
 	// Unsure is set if the next step may have found other values in the fields of Data.
 	Unsure bool
+	// OfRow is set for a record that is no step, if it is a change in a database.
+	OfRow bool
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
+	// shown is set by a migration: until then, records that were no step may have changed the fields of the step.
+	shown int64
 }
 
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }

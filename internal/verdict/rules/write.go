@@ -147,7 +147,7 @@ func (in *instruction) source() string {
 	case in.Op == "previous":
 		return LastSource(in.Field)
 	case len(in.Term) > 0:
-		return "sum(" + strconv.Quote(in.Action) + ", " + write(load(in.Term).code, (*instruction).source).text + ")"
+		return "sum(" + strconv.Quote(in.Action) + ", " + write(load(termOf(in.Instruction)).code, (*instruction).source).text + ")"
 	case in.Op == "last_time":
 		return path("last", in.Action, "time")
 	case in.Op != "const":

@@ -2,7 +2,6 @@ package examples
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -24,7 +23,7 @@ func Write(in *spexv1.Instance, history []*spexv1.Step, s *spec.Specification) s
 		return cmp.Or(cmp.Compare(a.GetPlace(), b.GetPlace()), cmp.Compare(a.GetSeq(), b.GetSeq()))
 	})
 	w := writer{names: namesOf(s)}
-	fmt.Fprintf(&w, "\n# Instance %s\n%s\n", written(in.GetId()), headingOf(history, s).Heading())
+	w.WriteString("\n# Instance " + written(in.GetId()) + "\n" + headingOf(history, s).Heading() + "\n")
 	if len(history) == 0 {
 		w.line(in.GetUpdatedAt().AsTime(), unseen, in.GetMeta(), in.GetState())
 	} else if first := history[0]; first.GetAction() != spec.Initialisation {
@@ -108,7 +107,8 @@ func (w *writer) line(at time.Time, action string, fields map[string]string, sta
 		}
 		words = append(words, field+"="+writtenValue(fields[name]))
 	}
-	fmt.Fprintln(w, strings.Join(words, " "), arrow, knownOrQuoted(state, w.states))
+	words = append(words, arrow, knownOrQuoted(state, w.states))
+	w.WriteString(strings.Join(words, " ") + "\n")
 }
 
 func knownOrQuoted(name string, known []string) string {

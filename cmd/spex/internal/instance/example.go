@@ -34,17 +34,21 @@ func printExample(ctx context.Context, a *cli.App, c *client.Client, id string, 
 	}
 	out := exampleJSON{Example: examples.Write(in, history, s)}
 	out.Problem = problemOf(out.Example, s)
-	if in.GetLacksStep() {
-		a.Warnf("%s lacks a step, which the example does not show: add that step by hand", id)
+	if in.GetLacksStep() || in.GetHeld() > 0 {
+		a.Warnf("%s has missing or held steps, which the example does not show: add them by hand", id)
 	}
 	if out.Problem != "" {
-		a.Warnf("the example fails as it stands: %s ('spex spec test' shows where)", out.Problem)
+		hint := "'spex spec test' shows where"
+		if in.GetAdopted() {
+			hint = "write the steps before the adoption in place of its first line"
+		}
+		a.Warnf("the example fails as it stands: %s (%s)", out.Problem, hint)
 	}
 	if a.Options.Output == cli.OutputJSON {
 		return cli.WriteJSON(a.Stdout, out)
 	}
 	return a.WriteDocument(func(w io.Writer) error {
-		_, err := io.WriteString(w, out.Example)
+		_, err := w.Write([]byte(out.Example))
 		return err
 	})
 }

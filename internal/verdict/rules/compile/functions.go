@@ -65,6 +65,10 @@ func (c *compiler) sumOf(call ast.CallExpr) (dataType, error) {
 		return 0, c.fail("use only data, meta and time within it", "sums %s, which reads other steps or the state", c.show(call.Args()[1]))
 	}
 	c.nodes = inner.nodes
-	c.emit(&typesv1.Instruction{Op: "sum", Type: t, Action: action, Term: inner.code})
+	sum := &typesv1.Instruction{Op: "sum", Type: t, Action: action}
+	for _, in := range inner.code {
+		sum.Term = append(sum.Term, &typesv1.TermInstruction{Op: in.Op, Type: in.Type, Field: in.Field, Literals: in.Literals})
+	}
+	c.emit(sum)
 	return t, nil
 }

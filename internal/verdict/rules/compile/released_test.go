@@ -22,7 +22,7 @@ const releasedLanguage = "testdata/released_language.txt"
 var laterFields = map[string]uint32{
 	"field spex.types.v1.Rule.when":        feature.When,
 	"field spex.types.v1.Rule.for_every":   rules.Level(&typesv1.Rule{ForEvery: []string{"key"}}),
-	"field spex.types.v1.Instruction.term": rules.Level(&typesv1.Rule{Program: []*typesv1.Instruction{{Op: "sum", Term: []*typesv1.Instruction{{Op: "data"}}}}}),
+	"field spex.types.v1.Instruction.term": rules.Level(&typesv1.Rule{Program: []*typesv1.Instruction{{Op: "sum", Term: []*typesv1.TermInstruction{{Op: "data"}}}}}),
 }
 
 // A released build takes a rule that it cannot read for unchecked, while a later build judges it: replicas would differ.

@@ -2189,7 +2189,7 @@ type Instruction struct {
 	// The value of "const", the list of "in", or the digits that a rounding keeps, written as in the data of a step.
 	Literals []string `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
 	// For a "sum" without a field: the program of what each step adds. It needs feature level 11.
-	Term          []*Instruction `protobuf:"bytes,6,rep,name=term,proto3" json:"term,omitempty"`
+	Term          []*TermInstruction `protobuf:"bytes,6,rep,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2259,9 +2259,78 @@ func (x *Instruction) GetLiterals() []string {
 	return nil
 }
 
-func (x *Instruction) GetTerm() []*Instruction {
+func (x *Instruction) GetTerm() []*TermInstruction {
 	if x != nil {
 		return x.Term
+	}
+	return nil
+}
+
+// TermInstruction is an Instruction within a sum. It reads no other step, so it has neither an action nor a term.
+type TermInstruction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Op            string                 `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
+	Type          DataType               `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
+	Field         string                 `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
+	Literals      []string               `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TermInstruction) Reset() {
+	*x = TermInstruction{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TermInstruction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TermInstruction) ProtoMessage() {}
+
+func (x *TermInstruction) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TermInstruction.ProtoReflect.Descriptor instead.
+func (*TermInstruction) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *TermInstruction) GetOp() string {
+	if x != nil {
+		return x.Op
+	}
+	return ""
+}
+
+func (x *TermInstruction) GetType() DataType {
+	if x != nil {
+		return x.Type
+	}
+	return DataType_DATA_TYPE_UNSPECIFIED
+}
+
+func (x *TermInstruction) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *TermInstruction) GetLiterals() []string {
+	if x != nil {
+		return x.Literals
 	}
 	return nil
 }
@@ -2316,7 +2385,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2397,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2410,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Finding) GetKind() ReportKind {
@@ -2509,7 +2578,7 @@ type FailedKey struct {
 
 func (x *FailedKey) Reset() {
 	*x = FailedKey{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2590,7 @@ func (x *FailedKey) String() string {
 func (*FailedKey) ProtoMessage() {}
 
 func (x *FailedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2603,7 @@ func (x *FailedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedKey.ProtoReflect.Descriptor instead.
 func (*FailedKey) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FailedKey) GetValues() []string {
@@ -2560,7 +2629,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2641,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2654,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Revision) GetTime() *timestamppb.Timestamp {
@@ -2642,7 +2711,7 @@ type RuleCounts struct {
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2723,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2736,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2763,7 +2832,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2844,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2857,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2858,7 +2927,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +2939,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +2952,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -2999,7 +3068,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3080,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3093,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -3063,7 +3132,7 @@ type Sender struct {
 
 func (x *Sender) Reset() {
 	*x = Sender{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3144,7 @@ func (x *Sender) String() string {
 func (*Sender) ProtoMessage() {}
 
 func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3157,7 @@ func (x *Sender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sender.ProtoReflect.Descriptor instead.
 func (*Sender) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Sender) GetService() string {
@@ -3125,7 +3194,7 @@ type Transaction struct {
 
 func (x *Transaction) Reset() {
 	*x = Transaction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3137,7 +3206,7 @@ func (x *Transaction) String() string {
 func (*Transaction) ProtoMessage() {}
 
 func (x *Transaction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3150,7 +3219,7 @@ func (x *Transaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
 func (*Transaction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Transaction) GetId() string {
@@ -3179,7 +3248,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3260,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3273,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -3239,7 +3308,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3320,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3333,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Position) GetSource() string {
@@ -3340,7 +3409,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3352,7 +3421,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3365,7 +3434,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3496,7 +3565,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3577,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3590,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3575,7 +3644,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3656,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3669,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Past) GetActions() []string {
@@ -3661,7 +3730,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3742,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3755,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3734,7 +3803,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3815,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3828,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3810,7 +3879,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3891,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3904,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3896,7 +3965,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +3977,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +3990,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3987,7 +4056,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3999,7 +4068,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4012,7 +4081,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -4085,7 +4154,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4166,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4179,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4160,7 +4229,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4172,7 +4241,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4185,7 +4254,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4223,7 +4292,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4304,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4317,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4296,7 +4365,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4377,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4390,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4467,14 +4536,19 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\x12\x12\n" +
 	"\x04when\x18\t \x01(\tR\x04when\x12\x1b\n" +
 	"\tfor_every\x18\n" +
-	" \x03(\tR\bforEvery\"\xc4\x01\n" +
+	" \x03(\tR\bforEvery\"\xc8\x01\n" +
 	"\vInstruction\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\x12.\n" +
-	"\x04term\x18\x06 \x03(\v2\x1a.spex.types.v1.InstructionR\x04term\"\x92\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\x122\n" +
+	"\x04term\x18\x06 \x03(\v2\x1e.spex.types.v1.TermInstructionR\x04term\"\x80\x01\n" +
+	"\x0fTermInstruction\x12\x0e\n" +
+	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x14\n" +
+	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x92\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -4860,7 +4934,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4891,32 +4965,33 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*StateTimeout)(nil),          // 26: spex.types.v1.StateTimeout
 	(*Rule)(nil),                  // 27: spex.types.v1.Rule
 	(*Instruction)(nil),           // 28: spex.types.v1.Instruction
-	(*Finding)(nil),               // 29: spex.types.v1.Finding
-	(*FailedKey)(nil),             // 30: spex.types.v1.FailedKey
-	(*Revision)(nil),              // 31: spex.types.v1.Revision
-	(*RuleCounts)(nil),            // 32: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 33: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 34: spex.types.v1.Judgement
-	(*Origin)(nil),                // 35: spex.types.v1.Origin
-	(*Sender)(nil),                // 36: spex.types.v1.Sender
-	(*Transaction)(nil),           // 37: spex.types.v1.Transaction
-	(*Consequences)(nil),          // 38: spex.types.v1.Consequences
-	(*Position)(nil),              // 39: spex.types.v1.Position
-	(*Reading)(nil),               // 40: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 41: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 42: spex.types.v1.Past
-	(*PastStep)(nil),              // 43: spex.types.v1.PastStep
-	(*Once)(nil),                  // 44: spex.types.v1.Once
-	(*RunViolation)(nil),          // 45: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 46: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 47: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 48: spex.types.v1.Space
-	(*Memory)(nil),                // 49: spex.types.v1.Memory
-	(*Grant)(nil),                 // 50: spex.types.v1.Grant
-	(*Notifications)(nil),         // 51: spex.types.v1.Notifications
-	nil,                           // 52: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+	(*TermInstruction)(nil),       // 29: spex.types.v1.TermInstruction
+	(*Finding)(nil),               // 30: spex.types.v1.Finding
+	(*FailedKey)(nil),             // 31: spex.types.v1.FailedKey
+	(*Revision)(nil),              // 32: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 33: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 34: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 35: spex.types.v1.Judgement
+	(*Origin)(nil),                // 36: spex.types.v1.Origin
+	(*Sender)(nil),                // 37: spex.types.v1.Sender
+	(*Transaction)(nil),           // 38: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 39: spex.types.v1.Consequences
+	(*Position)(nil),              // 40: spex.types.v1.Position
+	(*Reading)(nil),               // 41: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 42: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 43: spex.types.v1.Past
+	(*PastStep)(nil),              // 44: spex.types.v1.PastStep
+	(*Once)(nil),                  // 45: spex.types.v1.Once
+	(*RunViolation)(nil),          // 46: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 47: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 48: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 49: spex.types.v1.Space
+	(*Memory)(nil),                // 50: spex.types.v1.Memory
+	(*Grant)(nil),                 // 51: spex.types.v1.Grant
+	(*Notifications)(nil),         // 52: spex.types.v1.Notifications
+	nil,                           // 53: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 54: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 55: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -4926,60 +5001,61 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	53, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	53, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	54, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	54, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	53, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	33, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	54, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	34, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	25, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	27, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	26, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	24, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	53, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	54, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	23, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
 	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	53, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	54, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	28, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.Instruction
-	2,  // 26: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	53, // 27: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	54, // 28: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 29: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	9,  // 30: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	30, // 31: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
-	54, // 32: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 33: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	54, // 34: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	54, // 35: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 36: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	24, // 37: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 38: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 39: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 40: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 41: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	39, // 42: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	43, // 43: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	52, // 44: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	54, // 45: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 46: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 47: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 48: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 49: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 50: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 51: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 52: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	54, // 53: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	54, // 54: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	54, // 55: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	29, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
+	7,  // 26: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
+	2,  // 27: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	54, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	55, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 30: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	9,  // 31: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
+	31, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	55, // 33: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	19, // 34: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	55, // 35: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	55, // 36: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	19, // 37: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	24, // 38: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 39: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 40: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	19, // 41: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	19, // 42: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	40, // 43: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	44, // 44: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	53, // 45: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	55, // 46: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 47: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 48: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	19, // 49: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 50: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 51: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 52: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 53: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	55, // 54: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	55, // 55: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	55, // 56: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -4993,7 +5069,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      19,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
