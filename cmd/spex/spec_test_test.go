@@ -28,7 +28,7 @@ func TestRecipes(t *testing.T) {
 			Findings []struct{ Explanation string }
 		}
 	}
-	if err := json.Unmarshal([]byte(sh.stdout.String()), &tested); err != nil || sh.stderr.String() != "" {
+	if err := json.Unmarshal(sh.stdout.Bytes(), &tested); err != nil || sh.stderr.String() != "" {
 		t.Fatal(err, sh.stderr.String())
 	}
 	quotes := regexp.MustCompile("(?s)```trace\n.*?```\n\n> (.*?)(?:\n\n|\n$)").FindAllStringSubmatch(string(page), -1)

@@ -150,7 +150,7 @@ func (g *guess) next() bool {
 func (g *guess) valueOf(n *node) (v value, free bool) {
 	switch n.Op {
 	case "has":
-		v, free = g.operand(n.args[0])
+		_, free = g.operand(n.args[0])
 		return truth(free && g.ask(n.text, 2) == 1), false
 	case "?:":
 		condition, _ := g.valueOf(n.args[0])
