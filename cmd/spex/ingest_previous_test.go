@@ -21,10 +21,11 @@ steps:
 {"id": "hides", "did": "count", "item": "a", "left": 0}
 {"id": "hides", "did": "shelve", "item": "LONG", "left": 5}
 {"id": "hides", "did": "audit"}
+{"id": "wrong", "item": "a", "left": 9}
 {"id": "wrong", "did": "count", "item": "a", "left": 9}
 {"id": "wrong", "did": "pick", "item": "a", "quantity": 1, "left": 7}
 `, "LONG", strings.Repeat("x", 2000))
-	s.says("ingest m.yaml", 0, "2 bad")
+	s.says("ingest m.yaml", 0, "3 bad")
 	s.says("instance get skips", 0, "lacks a step", `Rule "picked" was not checked`, "!breaks")
 	s.says("instance get hides", 0, `Rule "empty" was not checked`)
 	s.says("instance get wrong", 0, `breaks rule "picked"`, "!lacks")

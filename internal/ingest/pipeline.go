@@ -364,11 +364,7 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 	if err != nil || len(lost) == 0 || p.Relaying == nil {
 		return err
 	}
-	// A mark without a time stands between the steps that arrive before it and those after it.
-	if err := p.flush(ctx); err != nil {
-		return err
-	}
-	return memory{p}.persist(ctx, func(ctx context.Context) error { return p.Relaying.MarkMissing(ctx, lost) })
+	return p.markLost(ctx, lost)
 }
 
 // mapAndPass is the part of take that needs the mapper. It returns the result of Mapper.TakeLost.
