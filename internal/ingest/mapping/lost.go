@@ -27,7 +27,10 @@ func (p *Mapper) noteLost(s *Step, r *source.Record) {
 
 func (p *Mapper) addLost(specName, id, action string, r *source.Record) {
 	d := p.declared[specName]
-	if d == nil || !d.follows || r.Kind != source.Change || spec.CheckIdentifier("", id) != nil {
+	if d == nil || !d.follows {
+		return
+	}
+	if r.Kind != source.Change || spec.CheckIdentifier("", id) != nil {
 		return
 	}
 	if !d.has("action", action) {

@@ -172,7 +172,10 @@ func (g *guess) valueOf(n *node) (v value, free bool) {
 	if len(n.args) == 1 {
 		return n.unary(a), aFree
 	}
-	if decides := truth(n.Op == "||"); a == decides && (n.Op == "||" || n.Op == "&&") {
+	if n.Op == "||" && a == truth(true) {
+		return a, false
+	}
+	if n.Op == "&&" && a == truth(false) {
 		return a, false
 	}
 	b, bFree := g.valueOf(n.args[1])

@@ -114,7 +114,8 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 	for i, v := range r.recall(make([]recalled, 0, 2), stored, lost) {
 		m.values = append(m.values, v.value)
 		m.since = min(m.since, v.seq)
-		if v.unsure || mayLackSteps || v.mayInclude(c.Step) || c.echoes(r, r.previous[i], v) {
+		mayBeWrong := v.unsure || mayLackSteps
+		if mayBeWrong || v.mayInclude(c.Step) || c.echoes(r, r.previous[i], v) {
 			m.unsure, m.doubted = true, i
 		}
 	}

@@ -25,7 +25,8 @@ var (
 // cutTime sets the time of a run to that of a line, and returns the words after the time.
 func (p *parser) cutTime(c *column, words []word) ([]word, error) {
 	w := words[0]
-	if w.quoted || w.value != nil || !meantAsTime.MatchString(w.text) || slices.Contains(p.actions, w.text) {
+	bare := !w.quoted && w.value == nil
+	if !bare || !meantAsTime.MatchString(w.text) || slices.Contains(p.actions, w.text) {
 		return words, nil
 	}
 	at, dated := timeAfter(c.now, w.text)

@@ -30,7 +30,8 @@ func (c *compiler) rounding(name string, call ast.CallExpr) error {
 	if len(args) == 2 {
 		digits, _ = c.numeral(args[1])
 	}
-	if len(args) < 1 || len(args) > 2 || !isOfMath(call) || !rules.ValidDigits(digits) {
+	argsFit := len(args) == 1 || len(args) == 2
+	if !argsFit || !isOfMath(call) || !rules.ValidDigits(digits) {
 		return c.fail("write math."+name+"(x), or math."+name+"(x, 2) for cents", "needs a value for %s, and perhaps a number of digits from 0 to 18", name)
 	}
 	_, err := c.typed("math."+name, args[0], number)
