@@ -37,8 +37,6 @@ type Discovery struct {
 	first map[spec.Transition]bool
 	// stays has the actions of rows, which keep the state, with the states in which they were seen.
 	stays map[string]map[string]mine.Use
-	// deletedIn has the states in which instances were forgotten.
-	deletedIn []string
 	// kept is nil unless rules are wanted.
 	kept     *keptInstances
 	notation eventlog.Notation
@@ -94,9 +92,6 @@ func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error 
 		}
 		return nil
 	case step.Forget:
-		if known && !slices.Contains(d.deletedIn, in.state.Value()) {
-			d.deletedIn = append(d.deletedIn, in.state.Value())
-		}
 		delete(d.instances, key)
 		return nil
 	}

@@ -8,48 +8,20 @@ import (
 // Advice is what a caller of Discovery knows of the meaning of the steps. The zero value changes nothing.
 type Advice struct {
 	mine.Advice
-	// Stays, unless it is nil, returns the actions that keep the state, in the place of those that were seen. It gets the specification
-	// with its transitions, and how often each action was seen in each state. It may still change the rest of the advice.
-	Stays func(s *spec.Specification, seen map[string]map[string]int64) []spec.Stay
+	// Stays, unless it is nil, has the actions that keep the state, in the place of those that were seen. Every state allows them.
+	Stays []spec.Stay
 }
 
 // adviseStays applies Advice.Stays. An action that any state allows cannot be new, so it is neither rare nor flagged.
 func (d *Discovery) adviseStays(s *spec.Specification) {
-	if d.Advice.Stays == nil {
-		return
-	}
-	s.Stays = nil
-	seen := map[string]map[string]int64{}
-	for action, states := range d.stays {
-		seen[action] = map[string]int64{}
-		for state, u := range states {
-			seen[action][state] = u.Count
-		}
-	}
-	s.Stays = d.Advice.Stays(s, seen)
-	for _, stay := range s.Stays {
-		if len(stay.States) == 0 {
-			for _, action := range stay.Actions {
-				delete(d.stays, action)
-			}
-		}
+	if d.Advice.Stays != nil {
+		s.Stays = d.Advice.Stays
+		clear(d.stays)
 	}
 }
 
 // HasStates reports whether an instance was seen, without which there is no draft.
 func (d *Discovery) HasStates() bool { return len(d.counts)+len(d.found) > 0 }
-
-// Entered returns how often each state was entered so far, by a beginning or a transition.
-func (d *Discovery) Entered() map[string]int64 {
-	entered := map[string]int64{}
-	for t, n := range d.counts {
-		entered[t.To] += n.Count
-	}
-	return entered
-}
-
-// DeletedIn returns the states in which instances were forgotten.
-func (d *Discovery) DeletedIn() []string { return d.deletedIn }
 
 // Trace adds the transitions of earlier lives, each a list of states in which "" stands for a gap. A record of lives may lack their first
 // states. So it tells where instances begin only if no step has, and only by the commonest of its first states.

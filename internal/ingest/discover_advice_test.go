@@ -11,19 +11,23 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+func numberField(name string) map[string]typesv1.DataType {
+	return map[string]typesv1.DataType{name: typesv1.DataType_DATA_TYPE_NUMBER}
+}
+
 // Forty orders exist, and sixty begin and are paid. The text in kind looks like a number.
 func TestEveryHintThatHoldsIsProposed(t *testing.T) {
 	for _, count := range []int{60, 80} {
-		advice := mine.Advice{OnlyTimes: true, Hints: []mine.Hint{{
-			Rule:  spec.Rule{Name: "selected", Actions: []string{"paid"}, When: `data.kind == "1"`, Require: "data.sure"},
-			Texts: []string{"kind"}, Bools: []string{"sure"}, Needs: 1, OneIn: 100,
+		advice := mine.Advice{OnlyHints: true, Hints: []mine.Hint{{
+			Rule:   mine.Rule{Rule: spec.Rule{Name: "selected", Actions: []string{"paid"}, When: `data.kind == "1"`, Require: "data.sure"}},
+			Fields: map[string]typesv1.DataType{"kind": typesv1.DataType_DATA_TYPE_TEXT, "sure": typesv1.DataType_DATA_TYPE_BOOL}, Needs: 1, OneIn: 100,
 		}}}
 		meta := map[string]string{}
 		for n := range count {
 			name := fmt.Sprint("f", n%30)
 			meta[name] = "100"
 			rule := spec.Rule{Name: fmt.Sprint("h", n), Actions: []string{spec.Initialisation}, Require: fmt.Sprintf("meta.%s > %d", name, n)}
-			advice.Hints = append(advice.Hints, mine.Hint{Rule: rule, Numbers: []string{name}, Needs: 1, OneIn: 100})
+			advice.Hints = append(advice.Hints, mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField(name), Needs: 1, OneIn: 100})
 		}
 		var steps []*request
 		for n := range 100 {
@@ -56,8 +60,9 @@ func TestPromiseOfADiscovery(t *testing.T) {
 		}
 		return append(steps, &request{Id: "o1", ToState: "new"}, &request{Id: "o2", Action: "note", Once: &typesv1.Once{Key: 2}, Data: amount(1)})
 	}
-	hint := mine.Hint{Rule: spec.Rule{Name: "positive", Actions: []string{"note"}, Require: "data.amount > 0"}, Numbers: []string{"amount"}, OneIn: 10}
-	advice := Advice{Advice: mine.Advice{OnlyTimes: true, Hints: []mine.Hint{hint}}}
+	rule := spec.Rule{Name: "positive", Actions: []string{"note"}, Require: "data.amount > 0"}
+	hint := mine.Hint{Rule: mine.Rule{Rule: rule}, Fields: numberField("amount"), OneIn: 10}
+	advice := Advice{Advice: mine.Advice{OnlyHints: true, Hints: []mine.Hint{hint}}}
 	d, _ := advisedDraftOf(t, advice, steps(100))
 	rare := []mine.RareTransition{
 		{Transition: spec.Transition{From: "paid", Action: "new", To: "new"}, Count: 1, Example: "o1"},
@@ -69,9 +74,7 @@ func TestPromiseOfADiscovery(t *testing.T) {
 	if !strings.Contains(string(d.Text), "# seen 100 times in new, seen once in paid\n") {
 		t.Errorf("the stay lacks its counts:\n%s", d.Text)
 	}
-	advice.Stays = func(*spec.Specification, map[string]map[string]int64) []spec.Stay {
-		return []spec.Stay{{Actions: []string{"note"}}}
-	}
+	advice.Stays = []spec.Stay{{Actions: []string{"note"}}}
 	if d, _ := advisedDraftOf(t, advice, steps(100)); d.HeldOut.Flagged != 2 || !slices.Equal(d.Rare, rare[:1]) {
 		t.Errorf("every state allows the stay: %v, %v", d.HeldOut, d.Rare)
 	}

@@ -18,14 +18,10 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/mine"
-	"github.com/spexio/spex/internal/text/termtext"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
-
-// DeadlineWatch is how long a watch must last before its waits become deadlines and timeouts.
-const DeadlineWatch = time.Hour
 
 // One part of the instances in heldOutParts is held out at a time, until enoughHeldOut of the first table are judged.
 const heldOutParts, enoughHeldOut = 5, 150
@@ -36,6 +32,8 @@ type Watch struct {
 	Recording *Recording
 	End       time.Time
 	Lasted    time.Duration
+	// AllRules keeps the rules that catch no fault which the others miss.
+	AllRules bool
 	// Log takes the rows that cannot be mapped.
 	Log *slog.Logger
 }
@@ -52,24 +50,28 @@ type Result struct {
 type Spec struct {
 	*mine.Draft
 	Guard *guess.Guard
-	// Rows counts the existing rows of the sample, and Changes the beginnings and changes of state that were watched.
-	Rows    int
-	Changes int64
+	// Rows counts the existing rows of the sample.
+	Rows int
 
 	// learned has the instances that the draft is made from, and heldOut the others.
 	learned, heldOut *ingest.Discovery
+	stays            []guess.Stay
 }
 
 // Draft returns the mapping and the specifications. It may be called once.
 func (w Watch) Draft(ctx context.Context) (*Result, error) {
-	if err := w.Plan.Observe(w.Recording.watch()); err != nil {
+	if err := w.Plan.Observe(w.Recording.watch(), w.End); err != nil {
 		return nil, err
 	}
-	promises, err := w.promises(ctx)
+	trace, err := w.trace(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r, err := w.play(ctx, func(string) bool { return false }, w.Log)
+	promises, err := w.promises(ctx, trace)
+	if err != nil {
+		return nil, err
+	}
+	r, err := w.discover(ctx, trace, func(string) bool { return false }, w.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -82,14 +84,14 @@ func (w Watch) Draft(ctx context.Context) (*Result, error) {
 }
 
 // promises makes drafts without some instances, and judges those instances by them.
-func (w Watch) promises(ctx context.Context) (map[string]mine.HeldOut, error) {
+func (w Watch) promises(ctx context.Context, trace *guess.Trace) (map[string]mine.HeldOut, error) {
 	sums := map[string]mine.HeldOut{}
 	for part := range uint32(heldOutParts) {
 		if len(w.Recording.commits) == 0 || sums[w.Plan.Nodes[0].Name].Instances >= enoughHeldOut {
 			break
 		}
 		isHeldOut := func(id string) bool { return crc32.ChecksumIEEE([]byte(id))%heldOutParts == part }
-		r, err := w.play(ctx, isHeldOut, slog.New(slog.DiscardHandler))
+		r, err := w.discover(ctx, trace, isHeldOut, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, err
 		}
@@ -111,17 +113,49 @@ func (w Watch) promises(ctx context.Context) (map[string]mine.HeldOut, error) {
 	return sums, nil
 }
 
-// play finds the rules, and maps the recording for them. The specifications have no drafts yet.
-func (w Watch) play(ctx context.Context, isHeldOut func(id string) bool, log *slog.Logger) (*Result, error) {
-	r := &Result{Guards: w.Plan.Guards(isHeldOut)}
-	m, err := mapping.Parse("the mapping", r.Mapping())
+func parse(gs *guess.Guards) (*mapping.Mapping, error) {
+	m, err := mapping.Parse("the mapping", gs.Mapping())
 	if err != nil {
 		return nil, fmt.Errorf("%w: leave the table out with --without, or name other columns", err)
+	}
+	return m, nil
+}
+
+// play maps the recording.
+func (w Watch) play(ctx context.Context, m *mapping.Mapping, log *slog.Logger, look func(source.Place, *spexv1.TransitionRequest) error) (ingest.Counts, error) {
+	pipeline, err := ingest.New(ingest.Options{Mapping: m, Log: log, Look: look, Recorded: playback{w.Recording}})
+	if err != nil {
+		return ingest.Counts{}, err
+	}
+	err = pipeline.Run(ctx)
+	return pipeline.Counts(), err
+}
+
+// trace shows in which states the rows were written.
+func (w Watch) trace(ctx context.Context) (*guess.Trace, error) {
+	m, err := parse(w.Plan.Survey())
+	if err != nil {
+		return nil, err
+	}
+	trace := &guess.Trace{}
+	_, err = w.play(ctx, m, slog.New(slog.DiscardHandler), func(_ source.Place, step *spexv1.TransitionRequest) error {
+		trace.Add(step)
+		return nil
+	})
+	return trace, err
+}
+
+// discover finds the rules, and maps the recording for them. The specifications have no drafts yet.
+func (w Watch) discover(ctx context.Context, trace *guess.Trace, isHeldOut func(id string) bool, log *slog.Logger) (*Result, error) {
+	r := &Result{Guards: w.Plan.Guards(guess.Choice{Trace: trace, HeldOut: isHeldOut, All: w.AllRules})}
+	m, err := parse(r.Guards)
+	if err != nil {
+		return nil, err
 	}
 	byName := map[string]*Spec{}
 	for _, g := range r.All {
 		both := ingest.NewDiscoveries(m, []string{g.Name, g.Name}, true)
-		byName[g.Name] = &Spec{Guard: g, learned: both[0], heldOut: both[1]}
+		byName[g.Name] = &Spec{Guard: g, learned: both[0], heldOut: both[1], stays: g.Stays()}
 		r.Specs = append(r.Specs, byName[g.Name])
 	}
 	look := func(at source.Place, step *spexv1.TransitionRequest) error {
@@ -135,12 +169,7 @@ func (w Watch) play(ctx context.Context, isHeldOut func(id string) bool, log *sl
 		}
 		return ingest.Discoveries{s.learned}.Look(at, step)
 	}
-	pipeline, err := ingest.New(ingest.Options{Mapping: m, Log: log, Look: look, Recorded: playback{w.Recording}})
-	if err != nil {
-		return nil, err
-	}
-	err = pipeline.Run(ctx)
-	r.Counts = pipeline.Counts()
+	r.Counts, err = w.play(ctx, m, log, look)
 	return r, err
 }
 
@@ -156,7 +185,7 @@ func (s *Spec) prepare(step *spexv1.TransitionRequest) {
 		return
 	}
 	isUnknown := func(action string) bool {
-		return slices.ContainsFunc(s.Guard.Stays, func(stay guess.Stay) bool { return stay.Action == action && stay.Of.Partial() != "" })
+		return slices.ContainsFunc(s.stays, func(stay guess.Stay) bool { return stay.Action == action && stay.Of.Partial() != "" })
 	}
 	past := proto.CloneOf(step.Past)
 	past.Actions = slices.DeleteFunc(past.Actions, isUnknown)
@@ -169,61 +198,28 @@ func (s *Spec) prepare(step *spexv1.TransitionRequest) {
 func (w Watch) draft(ctx context.Context, s *Spec, promise mine.HeldOut) error {
 	d := s.learned
 	g := s.Guard
-	entered := d.Entered()
-	for _, n := range entered {
-		s.Changes += n
-	}
 	if g.History != nil {
 		d.Trace(g.History.Lives)
 	}
-	advice := &d.Advice
-	advice.OnlyTimes = true
-	advice.HeldOut = &promise
-	advice.Doubts = func(mine.Rule) bool { return w.Lasted < DeadlineWatch }
-	for _, stay := range g.Stays {
-		if !stay.IsEvent() {
-			advice.Ignored = append(advice.Ignored, stay.Action)
+	d.Advice.Advice = mine.Advice{OnlyHints: true, Hints: g.Hints, HeldOut: &promise}
+	d.Advice.Stays = []spec.Stay{}
+	var ofRows spec.Stay
+	for _, stay := range s.stays {
+		if stay.IsMove {
+			d.Advice.Stays = append(d.Advice.Stays, spec.Stay{Actions: []string{stay.Action}})
+		} else {
+			ofRows.Actions = append(ofRows.Actions, stay.Action)
 		}
 	}
-	advice.Drops = func(r mine.Rule) bool {
-		return slices.ContainsFunc(r.Expect, func(action string) bool { return slices.Contains(advice.Ignored, action) })
-	}
-	advice.Stays = func(def *spec.Specification, counts map[string]map[string]int64) (stays []spec.Stay) {
-		g.Settle(guess.Steps{States: statesOfRows(def, entered), Transitions: def.Transitions, Entered: entered, Stays: counts, DeletedIn: d.DeletedIn()})
-		advice.Hints = g.Hints
-		for _, stay := range g.Stays {
-			stays = append(stays, spec.Stay{Actions: []string{stay.Action}, States: stay.States})
-		}
-		return stays
+	if len(ofRows.Actions) > 0 {
+		d.Advice.Stays = append(d.Advice.Stays, ofRows)
 	}
 	draft, err := d.Draft(ctx, w.End, nil)
 	if err != nil {
 		return fmt.Errorf("the specification of %s: %w", g.Table, err)
 	}
-	draft.Text = explained(draft.Text, g.Stays)
+	line := "  - " + ofRows.String()
+	draft.Text = bytes.Replace(draft.Text, []byte(line), []byte("  # These steps of the mapping only bring the rows to the rules.\n"+line), 1)
 	s.Draft = draft
 	return nil
-}
-
-// statesOfRows leaves out an initial state that only stands before those in which rows begin.
-func statesOfRows(def *spec.Specification, entered map[string]int64) []string {
-	states := def.States()
-	leaves := func(t spec.Transition) bool { return t.From == def.InitialState && t.Action != spec.Internal }
-	if len(states) == 1 || entered[def.InitialState] > 0 || slices.ContainsFunc(def.Transitions, leaves) {
-		return states
-	}
-	return slices.DeleteFunc(states, func(state string) bool { return state == def.InitialState })
-}
-
-// explained adds to the line of each stay what it means.
-func explained(text []byte, stays []guess.Stay) (out []byte) {
-	for line := range bytes.Lines(text) {
-		for _, stay := range stays {
-			if bytes.HasPrefix(line, []byte("  - {action: "+stay.Action+", in: ")) {
-				line = fmt.Appendf(nil, "%s  # %s\n", bytes.TrimSuffix(line, []byte("\n")), termtext.Visible(stay.Means))
-			}
-		}
-		out = append(out, line...)
-	}
-	return out
 }

@@ -21,8 +21,12 @@ type Guards struct {
 	*Plan
 	// All has one for each node with instances.
 	All []*Guard
-	// NoRoom names what held, and is left out since a mapping cannot have more steps.
+	// Answers has those to the questions that apply.
+	Answers []Answer
+	// NoRoom names what held, and is left out since a mapping cannot have more steps, or a step more fields.
 	NoRoom []string
+	// Spared counts the rules that held, and catch no fault that the others miss.
+	Spared int
 
 	extraSteps int
 }
@@ -30,104 +34,286 @@ type Guards struct {
 // A Guard is what is checked for the instances of a node.
 type Guard struct {
 	*Node
-	// Hints has the rules. The judge has not seen them yet.
+	// Hints has the rules and the timeouts. The judge has not seen them yet.
 	Hints []mine.Hint
-	// Stays has the actions of the mapping. None changes the state.
-	Stays []Stay
-	// DeletedIn has the states in which a row may be deleted. It is nil until Settle, and for a child.
+	// Limits has the descriptions of the rules that say in which states amounts or rows may change.
+	Limits []string
+	// Untimed has the states in which an instance may be stuck unnoticed.
+	Untimed []Untimed
+	// DeletedIn has the states in which a row may be deleted. It is nil for a child.
 	DeletedIn []string
+	// Changes counts the beginnings and the changes of state that were watched.
+	Changes int
 
 	tallies []*tally
 	data    []*datum
-	edits   []edit
 	// compared has the columns that a rule relates to something else.
 	compared []place
 }
 
-// Guards finds the rules in all instances but those that are held out. Observe must have been called.
-func (p *Plan) Guards(heldOut func(id string) bool) *Guards {
+// An Answer is that to a question which a person would ask.
+type Answer struct {
+	Question string
+	// Hints names the hints of the guard Of that answer it. Without any, Why says why.
+	Of    *Guard
+	Hints []string
+	Why   string
+}
+
+// A Choice says from which instances the rules are learned, and which of them are wanted.
+type Choice struct {
+	Trace   *Trace
+	HeldOut func(id string) bool
+	// All keeps the rules that do not earn their place.
+	All bool
+}
+
+// A proposal is a rule with what it needs of the mapping.
+type proposal struct {
+	mine.Hint
+	tallies  []*tally
+	data     []*datum
+	compared []place
+}
+
+// A finding is an invariant of the instances of a guard, or of the single rows of a child.
+type finding struct {
+	*invariant.Invariant
+	of     *Node
+	gauges map[*invariant.Quantity]*gauge
+	// question is empty unless the rule answers one, and so needs not earn its place.
+	question string
+}
+
+// Survey returns all that the rows show by themselves. Its mapping gives a Trace. Observe must have been called.
+func (p *Plan) Survey() *Guards {
+	return p.Guards(Choice{Trace: &Trace{}, HeldOut: func(string) bool { return false }, All: true})
+}
+
+// Guards finds the rules. Observe must have been called.
+func (p *Plan) Guards(c Choice) *Guards {
 	gs := &Guards{Plan: p}
 	for _, n := range where(p.Nodes, (*Node).HasInstances) {
 		g := &Guard{Node: n}
 		gs.All = append(gs.All, g)
-		g.tallies = where(n.measured.tallies, func(t *tally) bool {
-			_, forced := p.chosen[flagChild][t.of.Table]
-			return t.isBase() && (forced || t.of.main() != nil || t.of.HasInstances())
-		})
-		for _, t := range g.tallies {
-			if main := t.of.main(); main != nil {
-				g.need(t.of.datumOf(main, t.add()))
+		u := c.Trace.usageOf(n, c.HeldOut)
+		if main := n.main(); main != nil {
+			g.need(n.dataOf(main, rowAction)...)
+		}
+		findings := gs.findings(g, c.HeldOut)
+		limits := n.editLimits(u, c.HeldOut)
+		for _, t := range p.baseTallies(n) {
+			limits = append(limits, t.rowLimits(u)...)
+			if c.All || p.isForced(t.of) {
+				g.addTally(t)
 			}
 		}
-		gs.addInvariants(g, n, heldOut)
-		gs.addEdits(g, n)
-		for _, child := range p.Nodes {
-			if child.owner() != n || child.passage || len(child.Table.Key) == 0 {
-				continue
+		if !c.All {
+			all := len(joinFindings(findings)) + len(joinLimits(limits))
+			findings, limits = p.earners(n, u, findings, limits)
+			gs.Spared += max(0, all-len(joinFindings(findings))-len(joinLimits(limits)))
+		}
+		for _, f := range joinFindings(findings) {
+			gs.add(g, f.rule(g), f.question)
+		}
+		for _, l := range joinLimits(limits) {
+			rule := l.rule(n)
+			if gs.add(g, rule, "") {
+				g.Limits = append(g.Limits, rule.Description+".")
 			}
-			if !child.HasInstances() && child.measured != nil {
-				gs.addInvariants(g, child, heldOut)
-				gs.addEdits(g, child)
-			}
+		}
+		for _, child := range where(p.Nodes, n.owns) {
 			gs.addShared(g, child)
 		}
-		gs.listStays(g)
+		gs.addWaits(g, u)
+		g.addTraits()
+		g.settle(u)
 	}
 	return gs
 }
 
-// hasRoom takes room for some steps, or notes what is left out.
-func (gs *Guards) hasRoom(steps int, what string) bool {
-	if gs.extraSteps+steps > maxExtraSteps {
-		gs.NoRoom = append(gs.NoRoom, what)
+// owns reports whether the rows of a child can be steps of the instances of a node.
+func (n *Node) owns(child *Node) bool {
+	return child.owner() == n && !child.passage && len(child.Table.Key) > 0
+}
+
+func (g *Guard) settle(u usage) {
+	for _, count := range u.entered {
+		g.Changes += count
+	}
+	if g.Parent == nil { // the deletion of a child's row is a matter of its owner
+		g.DeletedIn = append([]string{}, where(u.states, func(state string) bool {
+			return u.isFinal(state) || isCalledOff(state) || slices.Contains(u.deletedIn, state)
+		})...)
+	}
+}
+
+// findings returns the invariants of a guard, the answers first. It notes the questions without an answer.
+func (gs *Guards) findings(g *Guard, heldOut func(string) bool) (all []finding) {
+	hasRules := func(child *Node) bool { return g.owns(child) && !child.HasInstances() && child.measured != nil }
+	for _, of := range append([]*Node{g.Node}, where(gs.Nodes, hasRules)...) {
+		answers, found, gauges := of.measured.invariants(heldOut)
+		questions := map[*invariant.Invariant]string{}
+		for _, a := range answers {
+			if of.Parent != nil && a.Question != invariant.RefundsWithin { // each payment may bound its own refunds
+				continue
+			}
+			questions[a.Invariant] = string(a.Question)
+			if gs.answerTo(string(a.Question)) == nil {
+				gs.Answers = append(gs.Answers, Answer{Question: string(a.Question), Why: a.Why})
+			}
+		}
+		for _, v := range found {
+			all = append(all, finding{v, of, gauges, questions[v]})
+		}
+	}
+	isAnswer := func(f finding) bool { return f.question != "" }
+	return append(where(all, isAnswer), where(all, func(f finding) bool { return !isAnswer(f) })...)
+}
+
+func (gs *Guards) answerTo(question string) *Answer {
+	if i := slices.IndexFunc(gs.Answers, func(a Answer) bool { return a.Question == question }); i >= 0 {
+		return &gs.Answers[i]
+	}
+	return nil
+}
+
+// earners returns the answers, and the other rules that earn their place.
+func (p *Plan) earners(n *Node, u usage, findings []finding, limits []*limit) (keptFindings []finding, keptLimits []*limit) {
+	keptFindings = where(findings, func(f finding) bool { return f.Refuted && f.question != "" }) // they become comments
+	findings = where(findings, func(f finding) bool { return !f.Refuted && !f.Habit })
+	var checks []check
+	given := 0
+	for _, f := range findings {
+		checks = append(checks, f.isBrokenBy)
+		if f.question != "" {
+			given++
+		}
+	}
+	for _, l := range limits {
+		checks = append(checks, l.isBrokenBy)
+	}
+	for _, i := range earners(checks, given, p.damages(n, u, n.measured.lives(checks))) {
+		if i < len(findings) {
+			keptFindings = append(keptFindings, findings[i])
+		} else {
+			keptLimits = append(keptLimits, limits[i-len(findings)])
+		}
+	}
+	return keptFindings, keptLimits
+}
+
+// isBrokenBy is a check.
+func (f finding) isBrokenBy(before, now *family) bool {
+	breaks := func(from string, rows *family) bool {
+		return f.IsBrokenBy(from, rows.state, func(q *invariant.Quantity) float64 { return f.gauges[q].read(rows) })
+	}
+	switch {
+	case !f.of.HasInstances():
+		return slices.ContainsFunc(now.below[f.of], func(row *stored) bool { return breaks("", &family{head: row}) })
+	case before == nil:
+		return breaks("", now)
+	}
+	return breaks(before.state, now)
+}
+
+// joinFindings applies invariant.Join, which keeps the first invariant of each rule in its place.
+func joinFindings(all []finding) (joined []finding) {
+	var invariants []*invariant.Invariant
+	for _, f := range all {
+		invariants = append(invariants, f.Invariant)
+	}
+	rules, firsts := invariant.Join(invariants)
+	for i, v := range rules {
+		f := all[firsts[i]]
+		f.Invariant = v
+		joined = append(joined, f)
+	}
+	return joined
+}
+
+func (f finding) rule(g *Guard) proposal {
+	p := proposal{Hint: hintFor(f.Invariant)}
+	if f.of != g.Node {
+		p.tallies = where(g.measured.tallies, func(t *tally) bool { return t.of == f.of && t.isBase() })
+		p.Name = f.of.Name + "-" + p.Name
+		p.Actions = []string{p.tallies[0].add()}
+	}
+	for _, q := range f.Quantities() {
+		gauge := f.gauges[q]
+		if gauge.tally != nil && !slices.Contains(p.tallies, gauge.tally) {
+			p.tallies = append(p.tallies, gauge.tally)
+		}
+		for _, d := range gauge.data {
+			p.data = append(p.data, d)
+			if f.Compares(q) {
+				p.compared = append(p.compared, place{d.of, d.columns[0]})
+			}
+		}
+	}
+	// The mapping gives each instance its row first, but a specification cannot know that.
+	if slices.ContainsFunc(p.data, func(d *datum) bool { return d.action == rowAction }) {
+		p.When = strings.TrimPrefix(p.When+" && "+field("count", rowAction)+" > 0", " && ")
+	}
+	return p
+}
+
+// add gives a guard a rule, which may answer a question, if the mapping has room for it.
+func (gs *Guards) add(g *Guard, p proposal, question string) bool {
+	steps := len(where(p.tallies, func(t *tally) bool { return !t.isBase() && !g.has(t) }))
+	if gs.extraSteps+steps > maxExtraSteps || !g.fits(p.data...) {
+		gs.NoRoom = append(gs.NoRoom, p.Name)
 		return false
 	}
 	gs.extraSteps += steps
+	for _, t := range p.tallies {
+		g.addTally(t)
+	}
+	g.need(p.data...)
+	g.compared = append(g.compared, p.compared...)
+	for _, d := range p.data {
+		if p.Fields == nil {
+			p.Fields = map[string]typesv1.DataType{}
+		}
+		p.Fields[d.name] = d.kind
+	}
+	p.Name = g.freeName(p.Name)
+	g.Hints = append(g.Hints, p.Hint)
+	if a := gs.answerTo(question); a != nil && (a.Of == nil || a.Of == g) {
+		a.Of = g
+		a.Hints = append(a.Hints, p.Name)
+	}
 	return true
 }
 
-func (g *Guard) need(d *datum) {
-	if !slices.ContainsFunc(g.data, func(o *datum) bool { return o.action == d.action && o.name == d.name }) {
-		g.data = append(g.data, d)
+func (g *Guard) has(t *tally) bool {
+	return slices.ContainsFunc(g.tallies, func(o *tally) bool { return o.name == t.name })
+}
+
+// addTally sends the chief amount of the rows in any case, so that people see it.
+func (g *Guard) addTally(t *tally) {
+	if g.has(t) {
+		return
+	}
+	g.tallies = append(g.tallies, t)
+	if main := t.of.main(); main != nil && t.isBase() {
+		g.need(t.of.dataOf(main, t.add())...)
 	}
 }
 
-// addInvariants adds those of the instances, or those of the single rows of a child.
-func (gs *Guards) addInvariants(g *Guard, of *Node, heldOut func(string) bool) {
-	found, gauges := of.measured.invariants(heldOut)
-	for _, v := range found {
-		h := hintFor(v)
-		var tallies []*tally
-		if of != g.Node {
-			tallies = where(g.measured.tallies, func(t *tally) bool { return t.of == of && t.isBase() })
-			h.Name = of.Name + "-" + h.Name
-			h.Actions = []string{tallies[0].add()}
+func (g *Guard) need(data ...*datum) {
+	for _, d := range data {
+		if !slices.ContainsFunc(g.data, func(o *datum) bool { return o.action == d.action && o.name == d.name }) {
+			g.data = append(g.data, d)
 		}
-		for _, q := range v.Quantities() {
-			if t := gauges[q].tally; t != nil && !slices.Contains(tallies, t) {
-				tallies = append(tallies, t)
-			}
-		}
-		tallies = without(tallies, g.tallies)
-		if !gs.hasRoom(len(tallies), h.Name) {
-			continue
-		}
-		g.tallies = append(g.tallies, tallies...)
-		for _, q := range v.Quantities() {
-			d := gauges[q].datum
-			if d == nil {
-				continue
-			}
-			g.need(d)
-			declare(&h, d)
-			for _, column := range d.columns {
-				if v.Compares(q) {
-					g.compared = append(g.compared, place{d.of, column})
-				}
-			}
-		}
-		g.addHint(h)
 	}
+}
+
+// fits reports whether the steps have room for some fields.
+func (g *Guard) fits(data ...*datum) bool {
+	with := &Guard{data: slices.Clone(g.data)}
+	with.need(data...)
+	return !slices.ContainsFunc(data, func(d *datum) bool { return len(with.dataOf(d.action)) > spec.MaxDataFields })
 }
 
 // rarely is the share of instances in which the judge may find a rule broken that no measured instance broke.
@@ -135,7 +321,7 @@ const rarely = 200
 
 // hintFor leaves a rule on with the exceptions that were weighed already.
 func hintFor(v *invariant.Invariant) mine.Hint {
-	h := mine.Hint{Rule: v.Rule(), Needs: 1, OneIn: rarely}
+	h := mine.Hint{Rule: mine.Rule{Rule: v.Rule()}, Needs: 1, OneIn: rarely}
 	h.Actions = []string{commitAction}
 	if v.Entry != "" { // only the judge knows whether the state is the last thing that its transaction writes
 		h.Actions = []string{v.Entry}
@@ -149,48 +335,25 @@ func hintFor(v *invariant.Invariant) mine.Hint {
 	return h
 }
 
-// declare lets a rule read a field. The mapping gives each instance its row first, but a specification cannot know that.
-func declare(h *mine.Hint, d *datum) {
-	isOfRow := d.action == rowAction || d.action == marksAction
-	if given := field("count", d.action) + " > 0"; isOfRow && !strings.Contains(h.When, given) {
-		h.When = strings.TrimPrefix(h.When+" && "+given, " && ")
-	}
-	switch d.kind {
-	case typesv1.DataType_DATA_TYPE_NUMBER:
-		h.Numbers = append(h.Numbers, d.name)
-	case typesv1.DataType_DATA_TYPE_BOOL:
-		h.Bools = append(h.Bools, d.name)
-	default:
-		h.Texts = append(h.Texts, d.name)
-	}
-}
-
-func (g *Guard) addHint(h mine.Hint) {
+func (g *Guard) freeName(name string) string {
 	const maxBytes = 120
-	name := strings.ToLower(strings.NewReplacer("_", "-", " ", "-").Replace(h.Name))
-	h.Name = unique(strings.ToValidUTF8(name[:min(len(name), maxBytes)], ""), "-", func(name string) bool {
+	name = strings.ToLower(strings.NewReplacer("_", "-", " ", "-").Replace(name))
+	return unique(strings.ToValidUTF8(name[:min(len(name), maxBytes)], ""), "-", func(name string) bool {
 		return slices.ContainsFunc(g.Hints, func(o mine.Hint) bool { return o.Name == name })
 	})
-	g.Hints = append(g.Hints, h)
-}
-
-// forbid adds a rule that a count is 0 at each commit. A rule on the action itself would count as never checked.
-func (g *Guard) forbid(name, count, description string) {
-	rule := spec.Rule{Name: name, Actions: []string{commitAction}, Require: count + " == 0", Description: description}
-	g.addHint(mine.Hint{Rule: rule, OneIn: rarely})
 }
 
 // addShared forbids the rows of a child that differ from their parent in a column such as the currency.
 func (gs *Guards) addShared(g *Guard, child *Node) {
 	for _, column := range child.sharedColumns() {
-		t := &tally{owner: g.Node, of: child, name: child.Name + "_with_other_" + plain(column)}
+		t := &tally{owner: g.Node, of: child, name: child.Name + "_with_other_" + plain(column), differsIn: column}
 		t.kind = "with another " + column
-		t.differsIn = column
-		if gs.hasRoom(1, t.name) {
-			g.tallies = append(g.tallies, t)
-			description := fmt.Sprintf("Each row of %s has the %s of its %s", child.Table.Name, column, child.Parent.Name)
-			g.forbid(child.Name+"-same-"+column, field("count", t.add())+" - "+field("count", t.remove()), description)
+		rule := spec.Rule{
+			Name: child.Name + "-same-" + column, Actions: []string{commitAction},
+			Require:     field("count", t.add()) + " - " + field("count", t.remove()) + " == 0",
+			Description: fmt.Sprintf("Each row of %s has the %s of its %s", child.Table.Name, column, child.Parent.Name),
 		}
+		gs.add(g, proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: rule}, OneIn: rarely}, tallies: []*tally{t}}, "")
 	}
 }
 
@@ -199,7 +362,7 @@ func (gs *Guards) Mapped() []*Node {
 	var read []*Node
 	for _, g := range gs.All {
 		read = append(read, g.Node)
-		for _, s := range g.Stays {
+		for _, s := range g.Stays() {
 			read = append(read, s.Of)
 		}
 	}
@@ -215,7 +378,7 @@ func (gs *Guards) Unmapped() []LeftOut {
 		return !slices.ContainsFunc(gs.Nodes, func(n *Node) bool { return n.History != nil && n.History.Unused == "" && n.History.Table == o.Table })
 	})
 	for _, n := range without(gs.Nodes, gs.Mapped()) {
-		tables = append(tables, LeftOut{n.Table, "no rule about it held"})
+		tables = append(tables, LeftOut{n.Table, "no rule needs it"})
 	}
 	rank := func(o LeftOut) int {
 		switch {
@@ -234,7 +397,9 @@ func (gs *Guards) Unmapped() []LeftOut {
 func (gs *Guards) Unguarded(n *Node) []string {
 	return columnNames(n.Table, func(c schema.Column) bool {
 		isRead := func(g *Guard) bool {
-			isFlag := func(d *datum) bool { return d.of == n && d.action == marksAction && d.columns[0] == c.Name }
+			isFlag := func(d *datum) bool {
+				return d.of == n && d.kind != typesv1.DataType_DATA_TYPE_NUMBER && slices.Contains(d.columns, c.Name)
+			}
 			return slices.Contains(g.compared, place{n, c.Name}) || slices.ContainsFunc(g.data, isFlag)
 		}
 		if slices.Contains(n.StateColumns(), c.Name) || n.passage || slices.ContainsFunc(gs.All, isRead) {

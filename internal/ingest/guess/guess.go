@@ -5,7 +5,8 @@
 //
 //  1. New follows the links between tables through samples. It chooses the tables, so that the database can be prepared.
 //  2. Plan.Observe takes a watch. It chooses the states, and measures each instance after each transaction.
-//  3. Plan.Guards has package invariant find what always held, and maps the columns and sums that those rules read.
+//  3. Plan.Guards has package invariant find what always held, keeps the rules that catch a damage which the others miss, and maps the
+//     columns and sums that those rules read.
 //
 // The rules are checked at the end of each transaction, so the order of an application's statements does not matter. A rule reads a
 // column of the instance's row as last.row.COLUMN, and the sum of some child rows as what was added minus what was removed.
@@ -14,6 +15,7 @@ package guess
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/schema"
 )
@@ -37,6 +39,8 @@ type Plan struct {
 	err     error
 	// consulted has the histories and the lookup tables.
 	consulted []*schema.Table
+	// end is when the watch has ended.
+	end time.Time
 }
 
 // LeftOut is a table with a reason.
@@ -175,8 +179,9 @@ func (p *Plan) children(n *Node) []*Node {
 	return where(p.Nodes, func(o *Node) bool { return o.Parent == n })
 }
 
-// Observe takes a watch that began with a sample of the Picks.
-func (p *Plan) Observe(w schema.Watch) error {
+// Observe takes a watch that began with a sample of the Picks, and ended at a time.
+func (p *Plan) Observe(w schema.Watch, end time.Time) error {
+	p.end = end
 	for _, n := range p.Nodes {
 		n.seen = seenOf(n.Table, w)
 		n.partial = w.Partial[n.Table]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/testkit/tables"
@@ -17,11 +18,11 @@ func planOf(text string, o Options, changes ...string) (*Guards, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = p.Observe(db.Watch(strings.Join(changes, "\n")))
+	err = p.Observe(db.Watch(strings.Join(changes, "\n")), time.Time{})
 	if err != nil {
 		return nil, err
 	}
-	return p.Guards(func(string) bool { return false }), nil
+	return p.Survey(), nil
 }
 
 func summary(p *Guards) string {

@@ -39,6 +39,11 @@ type History struct {
 	// readings has the ways in which an entry may name states, and kinds the columns that may say what it is about.
 	readings []reading
 	kinds    []string
+	// time is the column that dates an entry, or empty.
+	time string
+	// entries has those that tell the Lives, in their order, and chosen is their reading.
+	entries []schema.Row
+	chosen  reading
 }
 
 // A reading is a column with the new state and maybe one with the old, or a column with JSON.
@@ -143,6 +148,7 @@ func (h *History) describe() {
 	if key := h.Table.Key; len(key) > 0 && h.Table.Column(key[len(key)-1]).Kind == schema.Integer {
 		h.order = append(h.order, key[len(key)-1])
 	}
+	h.time = cmp.Or(times...)
 	h.order = slices.Concat(h.order, times, h.Table.Key)
 }
 
@@ -156,6 +162,7 @@ func (n *Node) bestHistory(status *axis) (best *History) {
 			for _, r := range h.readings {
 				if lives, agreeing := n.lives(status, h, about, r); agreeing > most && 5*agreeing >= 4*len(lives) {
 					best, most, h.Lives = h, agreeing, lives
+					h.entries, h.chosen = about, r
 				}
 			}
 		}

@@ -34,14 +34,12 @@ func (gs *Guards) Mapping() []byte {
 	for _, g := range gs.All {
 		m.instance(g)
 		m.values(g)
-		for _, e := range g.edits {
-			m.edit(g, e)
-		}
 		for _, t := range g.tallies {
-			m.tally(g, t)
-		}
-		for _, t := range gs.keyless(g) {
-			m.keyless(t)
+			if len(t.of.Table.Key) == 0 {
+				m.keyless(t)
+			} else {
+				m.tally(g, t)
+			}
 		}
 	}
 	var tables []string
@@ -103,19 +101,15 @@ func (m *mappingText) instance(g *Guard) {
 	if n.Parent != nil {
 		parent = scalar(m.way(n, n.owner()).parent())
 	}
-	for _, s := range g.Stays {
-		switch {
-		case s.Action == commitAction:
-			atCommit = commitAction
-		case s.Action == rowAction, s.Action == marksAction:
-			opening += fmt.Sprintf("\n      %s: {data: %s}", s.Action, dataText(g.dataOf(s.Action)))
-		case s.kind == editing, s.kind == editingWithState:
-			opening += fmt.Sprintf("\n      %s: {when: 'false'}", scalar(s.Action))
-		}
+	if len(g.Stays()) > 0 {
+		atCommit = commitAction
+	}
+	if data := dataText(g.dataOf(rowAction)); data != "" {
+		opening = fmt.Sprintf("\n      %s: {data: %s%s}", rowAction, data, g.openingTime())
 	}
 	m.step(n, n, fmt.Sprintf("Each row of %s is an instance.", n.Table.Name),
 		"when", when, "id", scalar(idOf(n, after, n.Table.Key)), "state", scalar(state), "since", n.Since.value(), "from", from,
-		"begins", isInsert, "parent", parent, "at_commit", atCommit, "opening", opening,
+		"begins", isInsert, "meta", dataText(n.traits("")), "parent", parent, "at_commit", atCommit, "opening", opening,
 		"forget_in", list(g.DeletedIn, "a deletion in any other state is listed as not checked"))
 	if h := n.journal; h != nil {
 		m.step(n, h.node, "Each new row of "+h.Table.Name+" has its next state.",
@@ -155,32 +149,19 @@ func (m *mappingText) values(g *Guard) {
 		m.step(n, n, "Each change of "+a.column+" is an action, named after both values.",
 			"when", scalar(changed(a.column)), "id", id, "action", scalar(name), "on_delete", "skip")
 	}
-	for _, name := range []string{rowAction, marksAction} {
-		var columns []string
-		for _, d := range g.dataOf(name) {
-			columns = append(columns, d.columns...)
-		}
-		if len(columns) == 0 {
-			continue
-		}
-		update := isUpdate
-		if n.hasOldRows {
-			update = changed(columns...)
-		}
-		m.step(n, n, "Rules read these values as last."+name+".NAME.",
-			"when", scalar(isInsert+" || "+update), "id", id, "action", action(name), "data", dataText(g.dataOf(name)), "on_delete", "skip")
+	var columns []string
+	for _, d := range g.dataOf(rowAction) {
+		columns = append(columns, d.columns...)
 	}
-}
-
-func (m *mappingText) edit(g *Guard, e edit) {
-	w := m.way(e.of, g.Node)
-	name := action(e.action)
-	if e.of == g.Node && g.journal == nil {
-		name = scalar(fmt.Sprintf("%s == %s ? %q : %q", g.state.expression(after), g.state.expression(before), e.action, e.action+withState))
+	if len(columns) == 0 {
+		return
 	}
-	m.step(g.Node, e.of, "An amount is edited. The specification says which states allow that.",
-		"when", scalar(all(append([]string{changed(e.columns...)}, w.conditions...)...)), "ignore", ignore(w.others),
-		"id", scalar(w.id), "action", name, "on_delete", "skip")
+	update := isUpdate
+	if n.hasOldRows {
+		update = changed(columns...)
+	}
+	m.step(n, n, "One change of a row is one step, whose values rules read as data.NAME and as last.row.NAME.",
+		"when", scalar(isInsert+" || "+update), "id", id, "action", action(rowAction), "data", dataText(g.dataOf(rowAction)), "on_delete", "skip")
 }
 
 func ignore(values []string) string {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/ingest/schema"
@@ -12,8 +13,15 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// The actions that bring the amounts and the other values of an instance's own row, and the one that ends each transaction.
-const rowAction, marksAction, commitAction = "row", "marks", "commit"
+// The action that brings the columns of an instance's own row, and the one that ends each transaction.
+const rowAction, commitAction = "row", "commit"
+
+var (
+	// A column or a kind of rows with one of paidWords has money that was taken, and with one of reservedWords money that was only promised.
+	paidWords     = vocabularyOf("paid payment debit debited capture captured charge charged sale purchase")
+	reservedWords = vocabularyOf("authorise authorised authorisation authorize authorized authorization allocated reserved hold")
+	shippedWords  = vocabularyOf("shipped delivered fulfilled dispatched")
+)
 
 // A datum is a field of the steps with one action.
 type datum struct {
@@ -25,11 +33,11 @@ type datum struct {
 	value   string
 }
 
-// A gauge measures a quantity, and says what the mapping needs for it. A count has no datum, and an instance's own column no tally.
+// A gauge measures a quantity, and says what the mapping needs for it. A count has no data, and an instance's own column no tally.
 type gauge struct {
 	invariant.Quantity
 	read  func(*family) float64
-	datum *datum
+	data  []*datum
 	tally *tally
 }
 
@@ -41,11 +49,14 @@ type measurements struct {
 	ids    []string
 	taken  map[string][]measurement
 	amount int
+	// shipped has the states in which the goods have left, or else those in which the work is done.
+	shipped []string
 }
 
 type measurement struct {
 	invariant.Moment
 	values []float64
+	family *family
 }
 
 // After maxMoments, no further instance is measured, and none is measured more than maxOfOne times. The judge checks the rest later.
@@ -57,7 +68,8 @@ func (s *measurements) hasRoom(id string) bool {
 }
 
 func (s *measurements) take(id string, f *family, watched bool) {
-	m := measurement{Moment: invariant.Moment{State: f.state, Watched: watched, CalledOff: isCalledOff(f.state)}}
+	m := measurement{family: f}
+	m.Moment = invariant.Moment{State: f.state, Watched: watched, Shipped: slices.Contains(s.shipped, f.state), CalledOff: isCalledOff(f.state)}
 	for _, g := range s.gauges {
 		m.values = append(m.values, g.read(f))
 	}
@@ -69,7 +81,7 @@ func (s *measurements) take(id string, f *family, watched bool) {
 }
 
 // invariants returns those of the instances that are not held out, and the gauges of their quantities.
-func (s *measurements) invariants(heldOut func(id string) bool) ([]*invariant.Invariant, map[*invariant.Quantity]*gauge) {
+func (s *measurements) invariants(heldOut func(id string) bool) ([]invariant.Answer, []*invariant.Invariant, map[*invariant.Quantity]*gauge) {
 	var quantities []*invariant.Quantity
 	gauges := map[*invariant.Quantity]*gauge{}
 	for _, g := range s.gauges {
@@ -90,15 +102,16 @@ func (s *measurements) invariants(heldOut func(id string) bool) ([]*invariant.In
 			}
 		}
 	}
-	return invariant.Find(moments, quantities), gauges
+	answers, found := invariant.Find(moments, quantities)
+	return answers, found, gauges
 }
 
 // instanceMeasurements measures the columns of an instance's row, and then the sums and counts of the rows below it.
 func (p *Plan) instanceMeasurements(n *Node) *measurements {
-	s := &measurements{tallies: p.tallies(n), taken: map[string][]measurement{}}
+	s := &measurements{tallies: p.tallies(n), taken: map[string][]measurement{}, shipped: n.shippedStates()}
 	s.gauges = n.amountGauges(rowAction, field("last", rowAction))
 	for _, a := range n.flags() {
-		s.gauges = append(s.gauges, n.flagGauges(a, marksAction, field("last", marksAction))...)
+		s.gauges = append(s.gauges, n.flagGauges(a, rowAction, field("last", rowAction))...)
 	}
 	var below []*gauge
 	for _, t := range s.tallies {
@@ -124,8 +137,63 @@ func (n *Node) rowMeasurements() *measurements {
 	return s
 }
 
-func (n *Node) datumOf(m *measure, action string) *datum {
-	return &datum{action: action, name: m.name(), kind: typesv1.DataType_DATA_TYPE_NUMBER, of: n, columns: m.columns, value: m.expression(n.Table, after)}
+// shippedStates is empty for a child, whose payment is a matter of its owner.
+func (n *Node) shippedStates() []string {
+	if n.Parent != nil {
+		return nil
+	}
+	states := n.state.values(n.seen.versions)
+	if n.journal != nil {
+		states = n.state.values(n.journal.node.seen.versions)
+	}
+	states = where(states, func(state string) bool { return !isCalledOff(state) && !(vocabulary{"not"}).in(state) })
+	if shipped := where(states, shippedWords.in); len(shipped) > 0 {
+		return shipped
+	}
+	return where(states, func(state string) bool { return soundsDone(state) || vocabularyOf("complete closed").in(state) })
+}
+
+// dataOf returns a field for each column of a measure.
+func (n *Node) dataOf(m *measure, action string) (data []*datum) {
+	for _, c := range m.columns {
+		value := (&measure{columns: []string{c}}).expression(n.Table, after)
+		data = append(data, &datum{action: action, name: c, kind: typesv1.DataType_DATA_TYPE_NUMBER, of: n, columns: []string{c}, value: value})
+	}
+	return data
+}
+
+// formula is "of" in the language of rules, for the members of an operand.
+func (m *measure) formula(operand string) string {
+	var terms []string
+	for _, c := range m.columns {
+		terms = append(terms, field(operand, c))
+	}
+	if m.product {
+		return strings.Join(terms, " * ")
+	}
+	return strings.Join(terms, " + ")
+}
+
+// total is the sum of a measure over the steps with an action.
+func (m *measure) total(action string) string {
+	if len(m.columns) == 1 {
+		return field(field("sum", action), m.columns[0])
+	}
+	if !identifier.MatchString(action) {
+		action = strconv.Quote(action)
+	}
+	return fmt.Sprintf("sum(%s, %s)", action, m.formula("data"))
+}
+
+// isMoney is false for a number of things.
+func (m *measure) isMoney() bool {
+	return m.product || m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
+}
+
+// isTaken reports whether the name of a column says that it has money which was paid, or paid back.
+func (n *Node) isTaken(m *measure) bool {
+	mayHaveIt := n.Parent == nil || moneyWords.in(n.Table.Name)
+	return mayHaveIt && m.major && (paidWords.in(m.name()) || refundWords.in(m.name()))
 }
 
 // familyOf is the same for a price and its products, which are equal as long as each quantity is 1.
@@ -135,8 +203,9 @@ func (n *Node) familyOf(m *measure) string { return n.Name + "." + m.columns[len
 func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 	for _, m := range n.measures {
 		q := invariant.Quantity{
-			Name: m.name(), Says: m.String(), Plus: field(operand, m.name()), Family: n.familyOf(m),
+			Name: m.name(), Says: m.String(), Plus: m.formula(operand), Family: n.familyOf(m),
 			Main: m.main, Returns: refundWords.in(m.name()) && m.major, Limit: limitWords.in(m.name()), Signed: m.major, Inexact: n.isInexact(m),
+			Money: m.isMoney(), Moves: !m.main && n.isTaken(m),
 		}
 		if m.product && !m.main {
 			q.Rank = invariant.Minor
@@ -144,7 +213,7 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 		if !n.HasInstances() {
 			q.Says = n.Table.Name + "." + q.Says
 		}
-		gauges = append(gauges, &gauge{Quantity: q, datum: n.datumOf(m, action), read: func(f *family) float64 { return m.of(f.head.values) }})
+		gauges = append(gauges, &gauge{Quantity: q, data: n.dataOf(m, action), read: func(f *family) float64 { return m.of(f.head.values) }})
 	}
 	return gauges
 }
@@ -168,15 +237,26 @@ func (n *Node) flags() []*axis {
 	return flags[:min(len(flags), spec.MaxDataFields)]
 }
 
+// datumOf returns the field for a status or a mark.
+func (n *Node) datumOf(a *axis, action string) *datum {
+	d := &datum{action: action, name: a.column, kind: typesv1.DataType_DATA_TYPE_TEXT, of: n, columns: []string{a.column}, value: a.expression(after)}
+	if a.isMark {
+		d.name = "has_" + a.column
+		d.kind = typesv1.DataType_DATA_TYPE_BOOL
+		d.value = a.test(after, true)
+	}
+	return d
+}
+
 // flagGauges returns one for a mark, or one for each value of a status.
 func (n *Node) flagGauges(a *axis, action, operand string) (gauges []*gauge) {
-	d := &datum{action: action, name: a.column, kind: typesv1.DataType_DATA_TYPE_TEXT, of: n, columns: []string{a.column}, value: a.expression(after)}
+	d := n.datumOf(a, action)
 	add := func(name, value, is, isNot string, holds func(schema.Row) bool) {
 		q := invariant.Quantity{
 			Kind: invariant.Flag, Name: name, Says: a.column + " is " + value, Denies: a.column + " is not " + value,
 			Plus: is, Minus: isNot, Family: n.Name + "." + a.column,
 		}
-		gauges = append(gauges, &gauge{Quantity: q, datum: d, read: func(f *family) float64 {
+		gauges = append(gauges, &gauge{Quantity: q, data: []*datum{d}, read: func(f *family) float64 {
 			if holds(f.head.values) {
 				return 1
 			}
@@ -184,9 +264,6 @@ func (n *Node) flagGauges(a *axis, action, operand string) (gauges []*gauge) {
 		}})
 	}
 	if a.isMark {
-		d.name = "has_" + a.column
-		d.kind = typesv1.DataType_DATA_TYPE_BOOL
-		d.value = a.test(after, true)
 		add(a.column, "set", field(operand, d.name), "!"+field(operand, d.name), a.isSet)
 		return gauges
 	}
@@ -215,12 +292,16 @@ func (t *tally) gauge(value func(schema.Row) float64) *gauge {
 			return math.NaN()
 		}
 		for _, r := range f.below[t.of] {
-			if (t.states == nil || slices.Contains(t.states, r.state)) && t.has(r.values) {
+			if t.counts(r) {
 				sum += value(r.values)
 			}
 		}
 		return sum
 	}}
+}
+
+func (t *tally) counts(r *stored) bool {
+	return (t.states == nil || slices.Contains(t.states, r.state)) && t.has(r.values)
 }
 
 func (p part) has(row schema.Row) bool { return p.selects == nil || p.selects(row) }
@@ -251,14 +332,15 @@ func (t *tally) sumGauge(m *measure) *gauge {
 		sign, adds, removes, noun = -1, removes, adds, "negated sum"
 	}
 	g := t.gauge(func(row schema.Row) float64 { return sign * m.of(row) })
-	g.datum = n.datumOf(m, t.add())
+	g.data = n.dataOf(m, t.add())
 	g.Says = t.qualified(fmt.Sprintf("the %s of %s.%s", noun, n.Table.Name, m))
-	g.Plus = field(field("sum", adds), m.name())
-	g.Minus = field(field("sum", removes), m.name())
+	g.Plus = m.total(adds)
+	g.Minus = m.total(removes)
 	g.Family = n.familyOf(m)
 	g.Main = m.main
-	g.Moves = m.main && n.movesMoney()
-	g.Returns = g.Moves && refundWords.in(t.name)
+	g.Money = m.isMoney()
+	g.Moves = m.main && t.movesMoney() || n.isTaken(m)
+	g.Returns = g.Moves && (refundWords.in(t.name) && !refundWords.in(t.label) || refundWords.in(m.name()))
 	g.Signed = above && below
 	g.Inexact = n.isInexact(m)
 	if !m.main {
@@ -278,4 +360,10 @@ func (t *tally) sumGauge(m *measure) *gauge {
 func (n *Node) movesMoney() bool {
 	isNamed := moneyWords.ends(n.Table.Name) || len(n.state) > 0 && (vocabulary{"amount"}).in(n.Amount())
 	return n.main() != nil && isNamed && !n.isLine()
+}
+
+// movesMoney tells the kinds of a table apart: an authorisation moves nothing, and a capture does.
+func (t *tally) movesMoney() bool {
+	isNamed := paidWords.in(t.kind) || refundWords.in(t.kind)
+	return t.of.movesMoney() && !reservedWords.in(t.kind) || isNamed && moneyWords.in(t.of.Table.Name)
 }

@@ -8,8 +8,8 @@ import (
 
 // A stored row is one version of it.
 type stored struct {
-	values schema.Row
-	state  string
+	values     schema.Row
+	key, state string
 	// found is set if the row was in the sample, and whole if it was or if its insertion was seen. Other rows may have unseen children.
 	found, whole bool
 	// measured is set once the version is among the measurements of single rows.
@@ -80,7 +80,8 @@ func (w *world) apply(n *Node, c schema.Change) {
 
 func (w *world) put(n *Node, r *stored) {
 	r.state = n.state.of(r.values)
-	w.byKey[place{n, identity(n.Table, r.values)}] = r
+	r.key = identity(n.Table, r.values)
+	w.byKey[place{n, r.key}] = r
 	w.index(n, r, func(rows []*stored) []*stored { return append(rows, r) })
 	w.touch(n, r)
 }
@@ -99,7 +100,7 @@ func (w *world) index(n *Node, r *stored, edit func([]*stored) []*stored) {
 
 // touch notes the instances to which a row belongs.
 func (w *world) touch(n *Node, r *stored) {
-	if key := (place{n, identity(n.Table, r.values)}); n.HasInstances() && !w.isTouched[key] {
+	if key := (place{n, r.key}); n.HasInstances() && !w.isTouched[key] {
 		w.isTouched[key] = true
 		w.touched = append(w.touched, key)
 	}

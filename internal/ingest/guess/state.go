@@ -194,6 +194,7 @@ func (n *Node) traceJournal() {
 	h := n.journal
 	n.History = h
 	slices.SortStableFunc(h.rows, h.compare)
+	h.entries, h.chosen = h.rows, reading{to: n.state[0].column}
 	entries := groupedBy(h.rows, h.columns)
 	for _, row := range n.rows {
 		life := []string{unmarked}

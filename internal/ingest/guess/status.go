@@ -87,6 +87,8 @@ func (p *Plan) axesOf(n *Node) (axes []*axis) {
 		case c.Name == n.deleted, c.Name == n.tag, slices.Equal(t.Key, []string{c.Name}):
 		case isMilestone(c), c.Kind == schema.Bool:
 			axes = append(axes, &axis{column: c.Name, kind: c.Kind, isMark: true})
+		case refers && kindWords.ends(stemOf(c.Name)) && values <= maxUnnamed:
+			axes = append(axes, p.status(t, c, score))
 		case score > 0 && values <= maxStates, !isKey && values <= maxUnnamed && (c.Kind == schema.Text || isCode):
 			axes = append(axes, p.status(t, c, score))
 		}

@@ -139,10 +139,11 @@ func (n *Node) kind() (best *axis, ordered bool) {
 			continue
 		}
 		score := 0
-		if kindWords.ends(a.column) {
+		if kindWords.ends(stemOf(a.column)) {
 			score++
 		}
-		if n.goTogether(a.column) && (score > 0 || !n.isLine()) {
+		hasRefunds := slices.ContainsFunc(state{a}.values(n.seen.latest), refundWords.in)
+		if (hasRefunds || n.goTogether(a.column)) && (score > 0 || !n.isLine()) {
 			score += 2
 		}
 		if score > most {

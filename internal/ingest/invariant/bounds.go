@@ -67,13 +67,16 @@ func (f *finder) triples(pool []*Quantity) (found []*Invariant) {
 			for _, b := range pool[:i] {
 				var claims []claim
 				if a.Path == b.Path && one.isOwn() {
-					claims = append(claims, claim{atMost, []*Quantity{b, a}, []*Quantity{one}})
+					claims = append(claims, sides([]*Quantity{b, a}, atMost, []*Quantity{one}))
 				}
 				if !f.bounded[one] && f.suggests(one, moves) {
 					claims = append(claims, between(one, atMost, b, a))
 				}
 				for _, c := range claims {
 					if v := f.bound(c); v != nil && !c.isOfChild() {
+						if len(c.right) == 2 {
+							v.question = PaidOnce
+						}
 						found = append(found, v)
 					}
 				}
@@ -85,18 +88,25 @@ func (f *finder) triples(pool []*Quantity) (found []*Invariant) {
 
 func moves(q *Quantity) bool { return q.Moves && q.Kind == Amount }
 
-// isExpected reports whether the names suggest a bound: money that moves stays within the total, and refunds within payments.
-func (f *finder) isExpected(c claim) bool {
+func isPaid(q *Quantity) bool { return moves(q) && !q.Returns }
+
+func returns(q *Quantity) bool { return q.Returns && q.Kind == Amount }
+
+// questionOf returns the question that a bound answers by its names, or none.
+func (f *finder) questionOf(c claim) Question {
 	if len(c.terms()) != 2 {
-		return false
+		return none
 	}
 	a, b := c.left[0], c.right[0]
-	returns := f.suggests(a, func(q *Quantity) bool { return q.Returns })
-	isPaid := func(q *Quantity) bool { return moves(q) && !q.Returns }
-	if returns && slices.ContainsFunc(f.quantities, isPaid) { // the total may lack a part, such as postage
-		return f.suggests(b, isPaid)
+	isRefund := f.suggests(a, returns)
+	hasPayments := slices.ContainsFunc(f.quantities, isPaid) // they are the better limit, since the total may lack a part
+	switch {
+	case isRefund && hasPayments && f.suggests(b, isPaid), isRefund && !hasPayments && isTotal(b):
+		return RefundsWithin
+	case !isRefund && isTotal(b) && f.suggests(a, moves):
+		return PaidOnce
 	}
-	return isTotal(b) && (returns || f.suggests(a, moves))
+	return none
 }
 
 // isInEquation reports whether an equation relates all terms of a claim already.
@@ -111,11 +121,11 @@ func (f *finder) isInEquation(c claim) bool {
 
 // bound returns nil unless a bound holds and means something, or is expected and nearly holds.
 func (f *finder) bound(c claim) *Invariant {
-	expected := f.isExpected(c)
+	v := &Invariant{claim: c, question: f.questionOf(c)}
+	expected := v.question != none
 	if !c.makesSense() || f.isInEquation(c) && !expected {
 		return nil
 	}
-	v := &Invariant{claim: c}
 	e := f.weigh(c, f.all)
 	moving := f.suggests(c.left[0], moves)
 	if e.broken.n > 1 && moving { // what is called off may lose its total
@@ -131,7 +141,7 @@ func (f *finder) bound(c claim) *Invariant {
 	reached := e.tight.n >= 3 && (len(e.values) >= 3 || c.right[0].Limit)
 	switch {
 	case expected:
-		v.Refuted = v.Broken > max(1, e.seen.n/100)
+		v.Refuted = !e.isFirm()
 	case !e.isHardlyBroken() || !f.isMeant(c, e, reached):
 		return nil
 	}
@@ -146,7 +156,7 @@ func (f *finder) isMeant(c claim, e evidence, reached bool) bool {
 	limit := c.right[0]
 	if e.live.n < few && !c.every((*Quantity).isOwn) {
 		// A column that always equals a sum at rest may follow it in a later transaction.
-		follows := f.weigh(claim{equal, c.left, c.right}, f.all).isRarelyBroken()
+		follows := f.weigh(sides(c.left, equal, c.right), f.all).isRarelyBroken()
 		if follows || !moves(c.left[0]) || !limit.isOwn() {
 			return false
 		}

@@ -25,11 +25,17 @@ const (
 type claim struct {
 	relation    relation
 	left, right []*Quantity
+	// tolerance, unless it is 0, is by how much the sides may differ.
+	tolerance float64
 }
 
 func about(q *Quantity, r relation) claim { return claim{relation: r, left: []*Quantity{q}} }
 
-func between(a *Quantity, r relation, b ...*Quantity) claim { return claim{r, []*Quantity{a}, b} }
+func between(a *Quantity, r relation, b ...*Quantity) claim { return sides([]*Quantity{a}, r, b) }
+
+func sides(left []*Quantity, r relation, right []*Quantity) claim {
+	return claim{relation: r, left: left, right: right}
+}
 
 func (c claim) terms() []*Quantity { return slices.Concat(c.left, c.right) }
 
@@ -62,6 +68,9 @@ func (c claim) isOfChild() bool {
 }
 
 func (c claim) slack() float64 {
+	if c.tolerance > 0 {
+		return c.tolerance
+	}
 	if len(c.right) == 0 || c.every(func(q *Quantity) bool { return !q.Inexact }) {
 		return epsilon
 	}
@@ -75,6 +84,11 @@ func sumAt(terms []*Quantity, place int) (sum float64) {
 		sum += q.Values[place]
 	}
 	return sum
+}
+
+// holdsAt is false if a value is unknown.
+func (c claim) holdsAt(place int) bool {
+	return c.relation.holds(sumAt(c.left, place)-sumAt(c.right, place), c.slack())
 }
 
 // holds takes by how much the left side exceeds the right.
@@ -107,8 +121,8 @@ type evidence struct {
 	seen, watched, broken instances
 	// telling has the instances in which it held with a left side other than 0, and live those in which that was watched.
 	telling, live instances
-	// tight has those in which both sides were equal, and no term was 0.
-	tight instances
+	// met has those in which both sides were equal, and tight those in which no term was 0 then.
+	met, tight instances
 	// values has the first of the different values at which both sides were equal.
 	values []float64
 }
@@ -148,6 +162,7 @@ func (f *finder) weigh(c claim, places []int) (e evidence) {
 		if math.Abs(excess) > slack {
 			continue
 		}
+		e.met.add(m)
 		if len(e.values) < maxValues && !slices.Contains(e.values, left) {
 			e.values = append(e.values, left)
 		}
@@ -165,6 +180,9 @@ const few, many = 5, 30
 func (e evidence) isRarelyBroken() bool {
 	return e.broken.n*100 <= e.seen.n && e.broken.n*many <= e.telling.n
 }
+
+// isFirm is more lenient, for the claims that a person expects.
+func (e evidence) isFirm() bool { return e.broken.n <= max(1, e.seen.n/50) }
 
 // isHardlyBroken is stricter, for the claims that hold by chance more easily.
 func (e evidence) isHardlyBroken() bool { return e.broken.n*1000 <= e.seen.n }

@@ -141,27 +141,17 @@ func (t trait) isShownBy(n int) bool {
 	return -float64(n)*math.Log(1-min(share, 0.5)) >= surprise
 }
 
-// compareUnder finds the equations under a condition, and the payments that then cover the total.
+// compareUnder finds the equations under a condition.
 func (f *finder) compareUnder(under *condition) {
-	var equated []*Quantity
-	accept := func(q *Quantity, c claim) bool {
+	watched := where(under.places, func(place int) bool { return f.moments[place].Watched })
+	f.solve(watched, Minor, func(_ *Quantity, c claim) bool {
 		e := f.weigh(c, under.places)
 		if !e.isRarelyBroken() || !e.showsEquation(c) || e.live.n < few {
 			return false
 		}
-		equated = append(equated, q)
 		f.require(c, under, e)
 		return true
-	}
-	f.solve(where(under.places, func(place int) bool { return f.moments[place].Watched }), Minor, accept)
-	pool := f.numbers()
-	for _, total := range where(pool, isTotal) {
-		for _, paid := range pool {
-			if paid != total && f.suggests(paid, moves) && !slices.ContainsFunc(equated, paid.overlaps) {
-				accept(paid, between(total, atMost, paid))
-			}
-		}
-	}
+	})
 }
 
 // compareOncePaid finds that payments settle the total as soon as there is one. No state shows that if an application marks an order as
@@ -169,7 +159,7 @@ func (f *finder) compareUnder(under *condition) {
 func (f *finder) compareOncePaid(under *condition) {
 	pool := f.numbers()
 	isPayment := func(q *Quantity) bool {
-		return moves(q) && !q.Returns && q.Path == under.guard.Path && q.Part == under.guard.Part
+		return isPaid(q) && q.Path == under.guard.Path && q.Part == under.guard.Part
 	}
 	for _, total := range where(pool, isTotal) {
 		for _, paid := range where(pool, isPayment) {
@@ -210,6 +200,9 @@ func isTotal(q *Quantity) bool { return q.isOwn() && q.Main }
 func (f *finder) require(c claim, under *condition, e evidence) {
 	under.said = append(under.said, c)
 	v := &Invariant{claim: c, guard: under.guard, idle: f.idleFor(c)}
+	if q := c.left[0]; c.relation == zero && q.isOwn() && q.Kind == Amount {
+		v.Habit = !slices.ContainsFunc(f.all[1:], func(place int) bool { return f.clears(q, place) })
+	}
 	for _, known := range f.found {
 		if !known.is(c) || known.guard != nil || known.Entry != "" {
 			continue
@@ -229,4 +222,10 @@ func (f *finder) require(c claim, under *condition, e evidence) {
 		v.states = append(v.states, under.state)
 	}
 	v.Broken += e.broken.n
+}
+
+// clears reports whether the transaction before a moment has set a quantity to 0.
+func (f *finder) clears(q *Quantity, place int) bool {
+	isSame := f.moments[place].Instance == f.moments[place-1].Instance
+	return isSame && isNonzero(q.Values[place-1]) && !isNonzero(q.Values[place])
 }

@@ -108,7 +108,7 @@ func (b *basis) explain(q *Quantity, print uint64) (best claim, found bool) {
 		for _, middle := range b.short {
 			for _, tail := range b.byPrint[print-head.print-middle.print] {
 				sum := head.and(middle).and(tail)
-				c := claim{equal, append(sum.minus, q), sum.plus}
+				c := sides(append(sum.minus, q), equal, sum.plus)
 				if len(c.right) > 0 && len(c.right) <= len(c.left) {
 					c.left, c.right = c.right, c.left
 				}

@@ -9,6 +9,7 @@
 package invariant
 
 import (
+	"math"
 	"slices"
 	"strings"
 )
@@ -18,8 +19,8 @@ type Moment struct {
 	// Instance is a positive number. The moments of an instance stand together, in their order.
 	Instance int
 	State    string
-	// Watched is set after a transaction, and CalledOff in a state such as cancelled.
-	Watched, CalledOff bool
+	// Watched is set after a transaction, Shipped in a state such as shipped, and CalledOff in one such as cancelled.
+	Watched, Shipped, CalledOff bool
 }
 
 // Kind says what the values of a Quantity are.
@@ -70,8 +71,8 @@ type Quantity struct {
 	// Limit is set if its name says that it is a maximum, Signed if it may be negative although each row passes its own checks, and
 	// Inexact if it is subject to rounding.
 	Limit, Signed, Inexact bool
-	// Line is set for rows that come and go as the items of a cart do.
-	Line bool
+	// Line is set for rows that come and go as the items of a cart do, and Money for an amount that is no number of things.
+	Line, Money bool
 }
 
 func (q *Quantity) isOwn() bool { return q.Path == "" }
@@ -107,6 +108,10 @@ func (q *Quantity) isKin(other *Quantity) bool {
 // An Invariant is a claim with the moments at which it applies.
 type Invariant struct {
 	claim
+	// also has further claims that apply at the same moments.
+	also []claim
+	// question is the one that a bound may answer.
+	question Question
 	// It applies in states, outside except, and while guard is not 0. Each of them may be nil.
 	states, except []string
 	guard          *Quantity
@@ -117,11 +122,16 @@ type Invariant struct {
 	// Broken counts the instances that break it. Refuted is set if they are too many, although the names suggest it.
 	Broken  int
 	Refuted bool
+	// Habit is set if it only says that a column is still 0, which nothing ever sets back.
+	Habit bool
 }
 
 // Quantities returns all that it reads.
 func (v *Invariant) Quantities() []*Quantity {
 	all := slices.Concat(v.terms(), v.idle)
+	for _, c := range v.also {
+		all = append(all, c.terms()...)
+	}
 	if v.guard != nil {
 		all = append(all, v.guard)
 	}
@@ -131,6 +141,26 @@ func (v *Invariant) Quantities() []*Quantity {
 // Compares reports whether it holds, and relates a quantity to another amount.
 func (v *Invariant) Compares(q *Quantity) bool {
 	return len(v.right) > 0 && !v.Refuted && slices.Contains(v.terms(), q)
+}
+
+// IsBrokenBy reports whether a transaction breaks it, which has led from one state to another, and to some values.
+func (v *Invariant) IsBrokenBy(from, state string, value func(*Quantity) float64) bool {
+	isSet := func(q *Quantity) bool { return isNonzero(value(q)) }
+	switch {
+	case v.Entry != "" && (state != v.Entry || from == state):
+	case v.states != nil && !slices.Contains(v.states, state), slices.Contains(v.except, state):
+	case v.guard != nil && !isSet(v.guard), slices.ContainsFunc(v.idle, isSet):
+	default:
+		excess := 0.0
+		for _, q := range v.left {
+			excess += value(q)
+		}
+		for _, q := range v.right {
+			excess -= value(q)
+		}
+		return !math.IsNaN(excess) && !v.relation.holds(excess, v.slack())
+	}
+	return false
 }
 
 // A finder gathers invariants.
@@ -147,8 +177,9 @@ type finder struct {
 	found   []*Invariant
 }
 
-// Find returns the invariants of some moments, those that say most first. Of equal quantities, it prefers the earlier one.
-func Find(moments []Moment, quantities []*Quantity) []*Invariant {
+// Find returns the answers to the questions that apply to some moments, and their invariants, those that say most first. Of equal
+// quantities, it prefers the earlier one. What some states require of one quantity is an invariant for each state: see Join.
+func Find(moments []Moment, quantities []*Quantity) ([]Answer, []*Invariant) {
 	f := &finder{moments: moments, derived: map[*Quantity]claim{}, bounded: map[*Quantity]bool{}}
 	for i, m := range moments {
 		f.all = append(f.all, i)
@@ -156,7 +187,11 @@ func Find(moments []Moment, quantities []*Quantity) []*Invariant {
 			f.last = append(f.last, i)
 		}
 	}
+	hasPayments := slices.ContainsFunc(quantities, func(q *Quantity) bool { return isPaid(q) && !q.isOwn() })
 	for _, q := range quantities {
+		if hasPayments && q.isOwn() && isPaid(q) { // such a column only follows the rows
+			q.Moves, q.Money = false, false
+		}
 		isTwin := func(earlier *Quantity) bool { return q.overlaps(earlier) && slices.Equal(q.Values, earlier.Values) }
 		switch {
 		case slices.ContainsFunc(f.quantities, isTwin):
@@ -174,7 +209,18 @@ func Find(moments []Moment, quantities []*Quantity) []*Invariant {
 	found := where(f.found, func(v *Invariant) bool { return !slices.ContainsFunc(f.found, v.followsFrom) })
 	found = f.sparingLines(found)
 	slices.SortStableFunc(found, func(a, b *Invariant) int { return b.weight() - a.weight() })
-	return found
+	answers := f.answers(found, quantities)
+	var all []*Invariant
+	for _, a := range answers {
+		if a.Invariant != nil {
+			all = append(all, a.Invariant)
+			found = slices.DeleteFunc(found, a.Invariant.replaces)
+		}
+	}
+	for _, v := range found {
+		all = append(all, v.byState()...)
+	}
+	return answers, all
 }
 
 // sparingLines lets an instance that was called off lose its lines. A job may clear them away long after any watch.

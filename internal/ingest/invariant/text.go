@@ -22,7 +22,7 @@ func (v *Invariant) Rule() spec.Rule {
 		openings = append(openings, "in "+strings.Join(v.states, " or "))
 	}
 	if v.except != nil {
-		when = append(when, "!("+Among("state", v.except)+")")
+		when = append(when, notAmong("state", v.except))
 		openings = append(openings, "except in "+strings.Join(v.except, " or "))
 	}
 	if v.guard != nil {
@@ -33,6 +33,10 @@ func (v *Invariant) Rule() spec.Rule {
 	}
 	opening := cmp.Or(strings.Join(openings, ", "), "in every state")
 	r.Description = strings.ToUpper(opening[:1]) + opening[1:] + ", " + v.clause()
+	for _, c := range v.also {
+		r.Require += " && " + c.expression()
+		r.Description += ", and " + c.clause()
+	}
 	word := " while "
 	for _, q := range v.idle {
 		when = append(when, about(q, zero).expression())
@@ -49,6 +53,13 @@ func Among(expression string, texts []string) string {
 		return expression + " == " + strconv.Quote(texts[0])
 	}
 	return expression + " in [" + joined(texts, ", ", strconv.Quote) + "]"
+}
+
+func notAmong(expression string, texts []string) string {
+	if len(texts) == 1 {
+		return expression + " != " + strconv.Quote(texts[0])
+	}
+	return "!(" + Among(expression, texts) + ")"
 }
 
 func joined[T any](list []T, separator string, text func(T) string) string {
@@ -87,10 +98,10 @@ func (c claim) expression() string {
 		return first.Minus
 	case first.Kind == Flag:
 		return first.Plus
-	case c.slack() == rounding && c.relation == equal:
-		return fmt.Sprintf("%s <= %s + %v && %[1]s >= %[2]s - %[3]v", left, right, rounding)
-	case c.slack() == rounding:
-		return fmt.Sprintf("%s <= %s + %v", left, right, rounding)
+	case c.slack() > epsilon && c.relation == equal:
+		return fmt.Sprintf("math.abs(%s - (%s)) <= %v", left, right, c.slack())
+	case c.slack() > epsilon:
+		return fmt.Sprintf("%s <= %s + %v", left, right, c.slack())
 	}
 	operators := [...]string{equal: " == ", atMost: " <= ", zero: " == 0", nonzero: " != 0", single: " <= 1", notNegative: " >= 0", notPositive: " <= 0"}
 	return left + operators[c.relation] + right
@@ -119,7 +130,7 @@ func (c claim) clause() string {
 		notNegative: " is at least 0", notPositive: " is at most 0",
 	}
 	text := joined(c.left, " plus ", (*Quantity).noun) + verbs[c.relation] + joined(c.right, " plus ", (*Quantity).noun)
-	if c.slack() == rounding {
+	if c.slack() > epsilon {
 		text += ", but for rounding"
 	}
 	return text

@@ -66,9 +66,8 @@ type candidate struct {
 	parts []*candidate
 	// old counts the instances of the sample that are old enough to break a deadline or a timeout.
 	old tally
-	// hint is set if it was not mined. doubts is that of Advice.
-	hint   *Hint
-	doubts func(Rule) bool
+	// hint is set if it was not mined.
+	hint *Hint
 	// trimmed is that of its action.
 	trimmed bool
 }
@@ -113,8 +112,8 @@ func (c *candidate) grade() grade {
 		return c.hint.grade(c.Support, c.Broken)
 	}
 	g := gradeOf(c.Support, c.Broken)
-	if g == refuted || c.doubts != nil && c.doubts(c.Rule) {
-		return min(g, nearly)
+	if g == refuted {
+		return refuted
 	}
 	tooMany := func(seen, broken int, sampled bool) bool {
 		most := seen / holdsShare

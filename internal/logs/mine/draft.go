@@ -39,7 +39,7 @@ type Draft struct {
 	// Forbidden has the first MaxExceptions of the instances with a step that Spec does not allow.
 	Forbidden []Exception
 	// Rules and Timeouts are those of Spec. Rules begins with the strongest. Others stand in Text as comments: they have too many
-	// exceptions, are doubted, or have no room.
+	// exceptions, or have no room.
 	Rules, Timeouts, Others []Rule
 	// Instances counts those that the rules were checked against.
 	Instances int
@@ -150,7 +150,7 @@ func search(ctx context.Context, base *spec.Specification, seen Seen, heldOut []
 	var found []*candidate
 	names := map[string]bool{}
 	weak := 0
-	for _, c := range ranked(seen.Advice.advised(k.candidates(seen.Advice.OnlyTimes), k.fields)) {
+	for _, c := range ranked(seen.Advice.candidates(k.sample)) {
 		if c.hint == nil && c.grade() != holds {
 			weak++
 			if weak > maxNearly || heldOut != nil {
@@ -226,13 +226,13 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 		d.notef("%s could not be checked to the end, such as %q: %s", wording.Count(len(refused), "instance"), refused[0].ID, refused[0].Reason)
 	}
 	d.noteLeft(left)
-	if !seen.Advice.OnlyTimes {
+	if !seen.Advice.OnlyHints {
 		d.Notes = append(d.Notes, k.limitsAcrossKinds()...)
 	}
 	implied := k.impliedTimeouts(proposed)
 	proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return slices.Contains(implied, c) })
 	others := only(found, func(c *candidate) bool { return c.grade() == nearly }, true)
-	return d.write(k.with, proposed, append(left, seen.Advice.shortened(others)...))
+	return d.write(k.with, proposed, append(left, others...))
 }
 
 // noteLeft names the rules that have no room, with a note for each limit.
@@ -252,8 +252,8 @@ func (d *Draft) noteLeft(left []*candidate) {
 	}
 }
 
-// candidates runs all finders, or only those of deadlines and timeouts.
-func (s *sample) candidates(onlyTimes bool) []*candidate {
+// candidates runs all finders.
+func (s *sample) candidates() []*candidate {
 	var conditions, times []*candidate
 	for _, a := range s.actions {
 		conditions = append(conditions, s.once(a)...)
@@ -263,9 +263,6 @@ func (s *sample) candidates(onlyTimes bool) []*candidate {
 		times = append(times, s.deadline(a)...)
 	}
 	times = append(times, s.timeouts()...)
-	if onlyTimes {
-		return s.withoutImplied(times)
-	}
 	for _, a := range frequent {
 		conditions = slices.Concat(conditions, s.amounts(a), s.neverRaised(a), s.sameValues(a), s.onlyFor(a))
 	}

@@ -23,6 +23,9 @@ type evidence struct {
 
 // settle sets the counts of a candidate to the sum of some evidence.
 func (c *candidate) settle(parts []*evidence) {
+	if c.hint != nil && c.hint.Counted {
+		return
+	}
 	var sum evidence
 	for _, e := range parts {
 		sum.support += e.support

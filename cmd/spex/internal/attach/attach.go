@@ -25,7 +25,7 @@ import (
 type options struct {
 	out                                          string
 	watch                                        time.Duration
-	replace                                      bool
+	replace, allRules                            bool
 	status, amount, time, counts, history, child []string
 	without                                      []string
 }
@@ -77,6 +77,7 @@ ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 	f.StringVar(&o.out, "out", "", "`directory` for the files (required)")
 	cli.DurationVar(f, &o.watch, "for", time.Minute, "how long to watch the changes")
 	f.BoolVar(&o.replace, "replace", false, "replace files that were edited, and keep them as FILE.edited")
+	f.BoolVar(&o.allRules, "all-rules", false, "also write the rules that catch no fault which the others miss")
 	f.StringArrayVar(&o.status, "status", nil, "the status column, as `[TABLE=]COLUMN`")
 	f.StringArrayVar(&o.amount, "amount", nil, "the amount of a row, as `[TABLE=]COLUMN`, or with a sum a+b or a product a*b")
 	f.StringArrayVar(&o.time, "time", nil, "when a child's row counts, as `TABLE=COLUMN`")
@@ -131,6 +132,7 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	} else if err != nil {
 		return err
 	}
+	w.AllRules = o.allRules
 	progress := a.StartProgress(func() string { return "finding and trying the rules" })
 	drafted, err := w.Draft(context.WithoutCancel(ctx)) // Ctrl-C has only ended the watch
 	progress.Stop()

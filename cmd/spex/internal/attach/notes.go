@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/attach"
 	"github.com/spexio/spex/internal/ingest/guess"
 )
 
@@ -18,7 +17,7 @@ func (r *result) warnings() (notes sentences) {
 	var idle []string
 	off := len(r.NoRoom)
 	for _, s := range r.Specs {
-		if h := s.Guard.History; s.Changes == 0 && (h == nil || len(h.Lives) == 0) {
+		if h := s.Guard.History; s.Guard.Changes == 0 && (h == nil || len(h.Lives) == 0) {
 			idle = append(idle, s.Guard.Table.Name)
 		}
 		off += s.Unfit
@@ -42,8 +41,8 @@ func (r *result) warnings() (notes sentences) {
 	if off > 0 {
 		notes.add("%s had too many exceptions or no room, and will not be checked.", cli.Plural(off, "rule"))
 	}
-	if r.watch.Lasted < attach.DeadlineWatch {
-		notes.add("No deadline or timeout is checked: they are proposed only after a watch of an hour.")
+	if untimed := r.All[0].Untimed; len(untimed) > 0 {
+		notes.add("Rows may be stuck in %s unnoticed.", shortList(cli.MapSlice(untimed, func(u guess.Untimed) string { return u.State })))
 	}
 	return notes
 }
@@ -73,10 +72,8 @@ func (r *result) notes() (notes sentences) {
 	}
 	for _, s := range r.Specs {
 		name := s.Guard.Name
-		for _, stay := range s.Guard.Stays {
-			if stay.Anywhere {
-				notes.add("Every state of %s allows that %s.", name, stay.Means)
-			}
+		for _, u := range s.Guard.Untimed {
+			notes.add("%s has no timeout in %s, since %s. To set one, add 'timeouts: {%s: 3d}' to its file.", name, u.State, u.Why, u.State)
 		}
 		for _, other := range s.Others {
 			if other.Hinted && other.Broken > 0 {

@@ -20,9 +20,6 @@ func (s attachJSON) report() []byte {
 	}
 	var plain cli.Painter
 	t.Write(w, plain)
-	for _, one := range s.Specs {
-		one.report(w)
-	}
 	section := func(heading string, lines []string) {
 		if len(lines) > 0 {
 			cli.Printf(w, "\n%s\n", heading)
@@ -31,15 +28,25 @@ func (s attachJSON) report() []byte {
 			cli.Printf(w, "  %s\n", line)
 		}
 	}
+	section("Questions", cli.MapSlice(s.Questions, questionJSON.String))
+	for _, one := range s.Specs {
+		one.report(w)
+	}
 	section("Tables that are not checked (--child TABLE takes one in)", cli.MapSlice(s.LeftOut, func(o leftOutJSON) string { return s.short(o.Table) + ": " + o.Why }))
 	section("Columns that are in no state and in no comparison", s.unguarded())
+	section("Columns with few values, which the mapping sends to Spex for diagnoses", s.columns(func(t attachedTableJSON) []string { return t.Traits }))
 	section("Notes", s.Notes)
 	return append(w.Bytes(), '\n')
 }
 
-func (s attachJSON) unguarded() (columns []string) {
+func (s attachJSON) unguarded() []string {
+	return s.columns(func(t attachedTableJSON) []string { return t.Unguarded })
+}
+
+// columns returns some of each table, with its name.
+func (s attachJSON) columns(of func(attachedTableJSON) []string) (columns []string) {
 	for _, t := range s.Tables {
-		for _, column := range t.Unguarded {
+		for _, column := range of(t) {
 			columns = append(columns, s.short(t.Table)+"."+column)
 		}
 	}
@@ -59,9 +66,6 @@ func (s attachedSpecJSON) report(w io.Writer) {
 	cli.Printf(w, "  Promise: %s.\n", s.promise().String())
 	for _, rare := range s.Rare {
 		cli.Printf(w, "  Allowed, but rare, so it may be a bug: %s.\n", rare)
-	}
-	for _, limit := range s.Limits {
-		cli.Printf(w, "  %s\n", limit)
 	}
 	for _, r := range s.Rules {
 		cli.Printf(w, "  %s: %s (held in %d of %d)\n", r.Name, r.Says, r.Held, r.Held+r.Broken)

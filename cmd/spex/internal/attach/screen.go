@@ -10,8 +10,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 )
 
-// The summary shows so many specifications and rules, and its lists have about so many characters. The report has the rest.
-const shownSpecs, shownRules, listWidth = 5, 4, 72
+// The summary shows so many specifications, and its lists have about so many characters. The report has the rest.
+const shownSpecs, listWidth = 5, 72
 
 // draw writes the summary, which fits on one screen.
 func (s attachJSON) draw(w io.Writer, p cli.Painter) {
@@ -27,7 +27,10 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	for _, warning := range s.warnings {
 		cli.Printf(w, "  %s\n", warning)
 	}
-	cli.Printf(w, "  All rules, limits and reasons are in %s.\n", s.Report)
+	if s.SparedRules > 0 {
+		cli.Printf(w, "  %s held, but would find no further fault: --all-rules writes them.\n", cli.Plural(s.SparedRules, "more rule"))
+	}
+	cli.Printf(w, "  The rules and all reasons are in %s.\n", s.Report)
 
 	var broken []string
 	rare := 0
@@ -74,16 +77,8 @@ func (s attachJSON) drawGuarded(w io.Writer, p cli.Painter) {
 	if len(others) > 0 {
 		cli.Printf(w, "  With the rows of %s.\n", shortList(others))
 	}
-	var examples []string
-	for rank := range shownRules {
-		for _, one := range s.Specs {
-			if rank < len(one.Rules) && !strings.HasSuffix(one.Rules[rank].Name, "-not-negative") {
-				examples = append(examples, one.Name+": "+one.Rules[rank].Says)
-			}
-		}
-	}
-	for _, example := range examples[:min(len(examples), shownRules)] {
-		cli.Printf(w, "  %s\n", example)
+	for _, q := range s.Questions {
+		cli.Printf(w, "  %s\n", q)
 	}
 	if !slices.ContainsFunc(s.Specs, func(one attachedSpecJSON) bool { return len(one.Rules) > 0 }) {
 		cli.Printf(w, "  No rule was proposed, so the existing rows were checked against none.\n")

@@ -26,6 +26,10 @@ type attachJSON struct {
 	LeftOut []leftOutJSON `json:"left_out"`
 	// Specs has the specifications.
 	Specs []attachedSpecJSON `json:"specs"`
+	// Questions has those that apply to the tables.
+	Questions []questionJSON `json:"questions"`
+	// SparedRules counts the rules that held, and catch no fault that the others miss. `--all-rules` writes them too.
+	SparedRules int `json:"spared_rules"`
 	// Notes says what was not read, used or checked.
 	Notes []string `json:"notes"`
 	// Next has the commands that start the checks.
@@ -47,6 +51,8 @@ type attachedTableJSON struct {
 	StateColumns []string `json:"state_columns"`
 	// Unguarded has the columns that look like a state or an amount, and are in no state and in no comparison.
 	Unguarded []string `json:"unguarded"`
+	// Traits has the columns with few values that the mapping sends for diagnoses.
+	Traits []string `json:"traits"`
 	// Amount is a column, or a sum or product of columns.
 	Amount string `json:"amount"`
 	// Time is the column with the time of a row's step.
@@ -87,7 +93,7 @@ type attachedSpecJSON struct {
 	Flagged int `json:"flagged"`
 	// Rare has the transitions that so few instances took that they may be bugs.
 	Rare []string `json:"rare"`
-	// Limits says which actions only some states allow.
+	// Limits says in which states amounts or rows may change. Each of them is also in Rules.
 	Limits []string `json:"limits"`
 	// Rules has the proposed rules and timeouts.
 	Rules []attachedRuleJSON `json:"rules"`
@@ -129,9 +135,10 @@ type result struct {
 func (r *result) summary() attachJSON {
 	s := attachJSON{
 		Mapping: r.dir.Mapping(), Report: r.dir.Report(), WatchedSeconds: math.Round(r.watch.Lasted.Seconds()),
-		Tables:   cli.MapSlice(r.Mapped(), r.tableToJSON),
-		Specs:    cli.MapSlice(r.Specs, r.specToJSON),
-		LeftOut:  cli.MapSlice(r.Unmapped(), func(o guess.LeftOut) leftOutJSON { return leftOutJSON{o.Table.String(), o.Why} }),
+		Tables:    cli.MapSlice(r.Mapped(), r.tableToJSON),
+		Specs:     cli.MapSlice(r.Specs, r.specToJSON),
+		LeftOut:   cli.MapSlice(r.Unmapped(), func(o guess.LeftOut) leftOutJSON { return leftOutJSON{o.Table.String(), o.Why} }),
+		Questions: cli.MapSlice(r.Answers, r.questionToJSON), SparedRules: r.Spared,
 		warnings: r.warnings(),
 	}
 	s.Notes = slices.Concat(s.warnings, r.notes())
@@ -149,6 +156,7 @@ func (r *result) tableToJSON(n *guess.Node) attachedTableJSON {
 		Counts:       append([]string{}, n.Counts()...),
 		StateColumns: append([]string{}, n.StateColumns()...),
 		Unguarded:    append([]string{}, r.Unguarded(n)...),
+		Traits:       append([]string{}, r.Traits(n)...),
 	}
 	if n.Parent != nil {
 		t.Parent = n.Parent.Table.String()
@@ -165,25 +173,24 @@ func (r *result) tableToJSON(n *guess.Node) attachedTableJSON {
 func (r *result) specToJSON(s *attach.Spec) attachedSpecJSON {
 	g := s.Guard
 	out := attachedSpecJSON{
-		Name: g.Name, File: r.dir.Spec(g.Name), Transitions: len(s.Spec.Moves()), Rows: s.Rows, Changes: s.Changes,
+		Name: g.Name, File: r.dir.Spec(g.Name), Transitions: len(s.Spec.Moves()), Rows: s.Rows, Changes: int64(g.Changes),
 		NewShare: s.Sureness.NewShare(), HeldOut: s.HeldOut.Instances, Flagged: s.HeldOut.Flagged,
-		Rare: cli.MapSlice(s.Rare, mine.RareTransition.String), Limits: []string{}, Rules: []attachedRuleJSON{}, table: g.Table.String(),
+		Rare: cli.MapSlice(s.Rare, mine.RareTransition.String), Limits: append([]string{}, g.Limits...), Rules: []attachedRuleJSON{}, table: g.Table.String(),
 	}
 	if g.History != nil {
 		out.Histories = len(g.History.Lives)
 	}
-	for _, stay := range g.Stays {
-		if len(stay.States) > 0 {
-			out.Limits = append(out.Limits, "Only in "+strings.Join(stay.States, ", ")+": "+stay.Means+".")
-		}
-	}
 	for _, rule := range slices.Concat(s.Rules, s.Timeouts) {
 		out.Rules = append(out.Rules, attachedRuleJSON{
 			Name: rule.Name, Says: rule.Says, Held: rule.Support, Broken: rule.Broken,
-			Exceptions: cli.MapSlice(rule.Exceptions, func(e mine.Exception) exceptionJSON { return exceptionJSON{e.ID, e.Existing, e.Reason} }),
+			Exceptions: exceptionsToJSON(rule),
 		})
 	}
 	return out
+}
+
+func exceptionsToJSON(rule mine.Rule) []exceptionJSON {
+	return cli.MapSlice(rule.Exceptions, func(e mine.Exception) exceptionJSON { return exceptionJSON{e.ID, e.Existing, e.Reason} })
 }
 
 func (s attachedSpecJSON) promise() mine.HeldOut {

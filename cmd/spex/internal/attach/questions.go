@@ -1,0 +1,86 @@
+package attach
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/ingest/attach"
+	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/logs/mine"
+)
+
+// The answers to a question.
+const held, nearlyHeld, notFound = "held", "nearly held", "not found"
+
+// questionJSON is a question that a person would ask first, with its answer.
+type questionJSON struct {
+	// Question is a sentence.
+	Question string `json:"question"`
+	// Answer is "held", "nearly held" or "not found".
+	Answer string `json:"answer"`
+	// Says has the rules in words, or why none was found.
+	Says string `json:"says"`
+	// Checked is set if the specification has such a rule. With too many exceptions, the rule is only a comment.
+	Checked bool `json:"checked"`
+	// Broken counts the instances that break the rules.
+	Broken int `json:"broken"`
+	// Exceptions has the first 100 of these for each rule.
+	Exceptions []exceptionJSON `json:"exceptions"`
+}
+
+func (r *result) questionToJSON(a guess.Answer) questionJSON {
+	q := questionJSON{Question: a.Question, Answer: notFound, Exceptions: []exceptionJSON{}}
+	i := slices.IndexFunc(r.Specs, func(s *attach.Spec) bool { return s.Guard == a.Of })
+	if i < 0 {
+		q.Says = a.Why
+		return q
+	}
+	s := r.Specs[i]
+	var sentences []string
+	take := func(rules []mine.Rule) {
+		for _, rule := range rules {
+			if slices.Contains(a.Hints, rule.Name) {
+				sentences = append(sentences, rule.Says)
+				q.Broken += rule.Broken
+				q.Exceptions = append(q.Exceptions, exceptionsToJSON(rule)...)
+			}
+		}
+	}
+	take(slices.Concat(s.Timeouts, s.Rules))
+	q.Checked = len(sentences) > 0
+	take(s.Others)
+	q.Says = strings.Join(sentences, " ")
+	switch {
+	case len(sentences) == 0:
+		q.Says = "its rule did not hold when it was tried"
+	case q.Broken > 0:
+		q.Answer = nearlyHeld
+	default:
+		q.Answer = held
+	}
+	return q
+}
+
+// String returns the question and its answer as one line.
+func (q questionJSON) String() string {
+	switch q.Answer {
+	case notFound:
+		return fmt.Sprintf("%s Not found: %s.", q.Question, q.Says)
+	case held:
+		return fmt.Sprintf("%s Held: %s", q.Question, q.Says)
+	}
+	const named = 3
+	var ids []string
+	for _, e := range q.Exceptions[:min(len(q.Exceptions), named)] {
+		ids = append(ids, e.ID)
+	}
+	but := strings.Join(ids, ", ")
+	if more := q.Broken - len(ids); more > 0 {
+		but += fmt.Sprintf(" and %d more", more)
+	}
+	if !q.Checked {
+		but += ", which are too many to check it"
+	}
+	return fmt.Sprintf("%s Nearly held, but not in %s: %s", q.Question, but, q.Says)
+}
