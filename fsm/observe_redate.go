@@ -107,7 +107,7 @@ func (r laterReading) dateHistory() (changed bool) {
 func (r laterReading) dateDeadlines(now int64, level uint32) (changed bool) {
 	p, in := r.spec, r.in
 	st := &rules.Step{
-		Seq: 1, Action: spec.Initialisation, To: in.state, Now: now, Arrived: now, Meta: in.meta, ByEvents: true, Sourced: true,
+		Seq: 1, Action: spec.Initialisation, To: in.state, Now: now, Arrived: now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: p.gapBetween(p.definition.GetInitialState(), in.state).mayHave, Ahead: p.ahead(in.state).mayHave,
 		Unseen: &rules.Unseen{Graph: p.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.past},
 	}

@@ -196,7 +196,7 @@ func (s *judge) resolveDoubts(p *specState, key Key, in *instance, part *statev1
 		return
 	}
 	st := rules.Step{
-		To: in.state, Now: s.entry.now, Arrived: s.entry.now, Meta: in.meta, ByEvents: true, Sourced: true,
+		To: in.state, Now: s.entry.now, Arrived: s.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: gap{}.mayHave, Ahead: p.ahead(in.state).mayHave,
 		Unseen: &rules.Unseen{Graph: p.graph(), Heard: s.entry.now, Entered: move.entered(), Past: part, Keys: in.rows.Record.GetKeys()},
 	}

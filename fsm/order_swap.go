@@ -118,7 +118,7 @@ func (w *swapSearch) meetDeadline(list []int, f noted) []int {
 	place := w.firstFault(list, []fault{f.fault}, 0)
 	for to, i := range slices.Backward(list[:place]) {
 		st := w.draft.history.at(w.steps[i].Seq)
-		meeting := rules.Step{Action: st.t.Action, Data: st.data, Meta: w.draft.meta, HeedsLeftOut: w.judge.entry.level >= feature.LeftOut}
+		meeting := rules.Step{Action: st.t.Action, Data: st.data, ID: w.draft.id, Meta: w.draft.meta, HeedsLeftOut: w.judge.entry.level >= feature.LeftOut}
 		if !w.p.ruleSet.Meets(&meeting, f.Finding) {
 			continue
 		}

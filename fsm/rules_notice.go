@@ -24,7 +24,7 @@ func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, re
 	}
 	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
 	mayRace := o.GetPosition() != nil && rec.sharedWithService()
-	st := &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
+	st := &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
 	st.OfRow = o.GetReading().GetDatabase() != 0
 	if !in.rules.GetEventClock() { // the order of a log is certain
 		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
@@ -76,7 +76,7 @@ func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *requ
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return
 	}
-	in.rules, _ = p.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
+	in.rules, _ = p.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
 	in.bar()
 	if p.mayHaveBroken(in) {
 		marks := in.missing

@@ -321,7 +321,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 	}
 	if r.GetLive() {
 		rec.live = &instance{
-			incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
+			id: rec.key.ID, incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
 			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()), involved: r.GetInvolved(),

@@ -205,6 +205,8 @@ const (
 	ForEvery = 11
 	// Arithmetic: rules can multiply, round, take an absolute value, choose with ?:, and sum an expression.
 	Arithmetic = 11
+	// InstanceID: a rule can read the identifier of its instance.
+	InstanceID = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
@@ -215,6 +217,7 @@ var operations = map[string]uint32{
 	"==": Rules, "!=": Rules, "<": Rules, "<=": Rules, ">": Rules, ">=": Rules, "&&": Rules, "||": Rules,
 	"when": When, "state": When,
 	"previous": Previous, "*": Arithmetic, "abs": Arithmetic, "?:": Arithmetic, "round": Arithmetic, "floor": Arithmetic, "ceil": Arithmetic,
+	"id": InstanceID,
 }
 
 // Operations returns the operands and operators of compiled rules, each with the level at which it begins.

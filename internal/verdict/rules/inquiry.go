@@ -65,7 +65,7 @@ func (u *Unseen) isNew(row *statev1.PastRow, doubt *statev1.DeadlineDoubt) (isNe
 
 // stepOf returns a row as expressions see it.
 func (c *check) stepOf(row *statev1.PastRow) *Step {
-	return &Step{Action: row.Action, Data: Data(row.Data), EventTime: row.EventTime, Meta: c.Meta, HeedsLeftOut: c.HeedsLeftOut, ofPast: true}
+	return &Step{Action: row.Action, Data: Data(row.Data), EventTime: row.EventTime, ID: c.ID, Meta: c.Meta, HeedsLeftOut: c.HeedsLeftOut, ofPast: true}
 }
 
 // inquiry finds out what unseen steps did to the deadline of one rule and key.
@@ -214,7 +214,7 @@ func (q *inquiry) effects(trustsRows bool) string {
 
 // opens returns whether a step to a state opens the deadline, as the effect of an edge. The step is one of rows, if there are any.
 func (q *inquiry) opens(rows []*statev1.PastRow, to string) byte {
-	selected := q.rule.selectsBy(&Step{Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, To: to}, ofEdge)
+	selected := q.rule.selectsBy(&Step{ID: q.ID, Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, To: to}, ofEdge)
 	for i, row := range rows {
 		st := q.stepOf(row)
 		st.To = to
@@ -339,7 +339,7 @@ func (q *inquiry) openNew(opener *statev1.PastRow) *cause {
 	if since > q.time() {
 		since = 0
 	}
-	st, known := &Step{Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, EventTime: cmp.Or(since, q.time())}, []string{"meta", "time"}
+	st, known := &Step{ID: q.ID, Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, EventTime: cmp.Or(since, q.time())}, []string{"id", "meta", "time"}
 	if opener != nil {
 		st.Data, known = Data(opener.Data), append(known, "data")
 	}

@@ -23,6 +23,7 @@ type Told struct {
 	*statev1.PastPart
 	// Seq is the last step of the instance.
 	Seq  uint64
+	ID   string
 	Meta Data
 	// Ever reports whether the instance may have taken an action so far.
 	Ever func(action string) bool
@@ -43,7 +44,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	if !s.Follows() && !slices.ContainsFunc(s.rules, func(r *rule) bool { return len(r.totals) > 0 }) {
 		return Result{State: state}
 	}
-	c := s.begin(state, &Step{Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, ofPast: true})
+	c := s.begin(state, &Step{ID: part.ID, Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, ofPast: true})
 	if c.state.Partial == nil {
 		c.state.Partial = &statev1.PartialTotals{}
 	}

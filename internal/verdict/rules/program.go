@@ -97,7 +97,7 @@ func load(code []*typesv1.Instruction) (p program) {
 		switch c.GetOp() {
 		case "const":
 			valid = len(c.Literals) == 1
-		case "data", "meta", "time", "state":
+		case "data", "meta", "time", "state", "id":
 			valid = true
 		case "when":
 			valid = valid && i == len(code)-1
@@ -197,6 +197,8 @@ func (in *instruction) operand(st *Step, totals []value) value {
 		return st.timeValue()
 	case "state":
 		return st.stateValue()
+	case "id":
+		return value{text: st.ID}
 	}
 	if in.total >= len(totals) { // an existing row has no previous values
 		return value{unknown: &cause{reason: previousUnknown, field: in.Field}}

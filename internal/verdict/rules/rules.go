@@ -134,7 +134,9 @@ type Step struct {
 	// Doubt is how long after EventTime the step may have happened. The deadlines that it opens count from then.
 	Doubt int64
 	Data  Data
-	Meta  Data
+	// ID and Meta are those of the instance.
+	ID   string
+	Meta Data
 	// MissingCauses has the requests that the step waited for in vain.
 	MissingCauses []string
 	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.

@@ -14,11 +14,11 @@ const pastState = typesv1.UncheckedReason_UNCHECKED_REASON_PAST_STATE
 // The names that have a value where Spex does not know all about a step.
 var (
 	// ofInstance is for steps that nobody has seen.
-	ofInstance = []string{"meta"}
+	ofInstance = []string{"id", "meta"}
 	// ofEdge is for such a step on a known transition.
-	ofEdge = []string{"meta", "state"}
+	ofEdge = []string{"id", "meta", "state"}
 	// ofStep is for a step whose action or key is in doubt.
-	ofStep = []string{"meta", "data", "time", "state"}
+	ofStep = []string{"id", "meta", "data", "time", "state"}
 )
 
 // stateValue returns the state after the step as an operand.

@@ -149,9 +149,9 @@ func (in *instruction) source() string {
 	case len(in.Term) > 0:
 		return "sum(" + strconv.Quote(in.Action) + ", " + write(load(termOf(in.Instruction)).code, (*instruction).source).text + ")"
 	case in.Op == "last_time":
-		return path("last", in.Action, "time")
+		return Path("last", in.Action, "time")
 	case in.Op != "const":
-		return path(in.Op, in.Action, in.Field)
+		return Path(in.Op, in.Action, in.Field)
 	case in.Type == typesv1.DataType_DATA_TYPE_DURATION:
 		return "duration(" + strconv.Quote(in.Literals[0]) + ")"
 	case in.Type == typesv1.DataType_DATA_TYPE_TIME:
@@ -161,10 +161,10 @@ func (in *instruction) source() string {
 }
 
 // LastSource writes the previous value of a field as a rule has it.
-func LastSource(field string) string { return path("last", field) }
+func LastSource(field string) string { return Path("last", field) }
 
-// path writes an operand with the names that are not empty.
-func path(text string, names ...string) string {
+// Path writes an operand with the names that are not empty.
+func Path(text string, names ...string) string {
 	for _, name := range names {
 		switch {
 		case name == "":

@@ -62,7 +62,7 @@ func (c *compiler) sumOf(call ast.CallExpr) (dataType, error) {
 	if err != nil {
 		return 0, err
 	}
-	if reads(inner.code, "count", "sum", "last", "last_time", "previous", "state") {
+	if reads(inner.code, "count", "sum", "last", "last_time", "previous", "state", "id") {
 		return 0, c.fail("use only data, meta and time within it", "sums %s, which reads other steps or the state", c.show(call.Args()[1]))
 	}
 	c.nodes = inner.nodes

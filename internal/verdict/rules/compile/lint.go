@@ -88,7 +88,7 @@ func (l *linter) add(severity spec.Severity, code, hint, format string, args ...
 func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 	readsEarlier := reads(code, "count", "sum", "last", "last_time", "previous")
 	switch {
-	case !readsEarlier && !reads(code, "data", "meta", "time", "state"):
+	case !readsEarlier && !reads(code, "data", "meta", "time", "state", "id"):
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
 	case l.outlook(r, code):
 	case l.alwaysHolds():

@@ -21,7 +21,7 @@ import (
 
 // forms has the names that an operand can begin with, and what follows them.
 var forms = map[string]string{
-	"time": "time", "state": "state", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
+	"time": "time", "state": "state", "id": "id", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
 }
 
 // operand returns the instruction for a literal, or for a name such as sum.refund.amount.
@@ -54,7 +54,7 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 		return nil, c.fail("write "+form, "cannot use %s", c.show(e))
 	case in.Op == "time":
 		in.Type = instant
-	case in.Op == "state":
+	case in.Op == "state", in.Op == "id":
 		in.Type = text
 	case in.Op == "count":
 		in.Type = number
