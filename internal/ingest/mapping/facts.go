@@ -188,6 +188,9 @@ func (m *Mapping) seeds() (seeds []uint32) {
 			seeds = append(seeds, crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %q", s.Spec, s.Table)))
 		}
 	}
+	if m.Revision != "" {
+		seeds = append(seeds, crc32.ChecksumIEEE([]byte("revision "+m.Revision)))
+	}
 	return append(seeds, m.sinceSeeds()...)
 }
 

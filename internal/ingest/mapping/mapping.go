@@ -33,6 +33,8 @@ type Mapping struct {
 	Delay time.Duration
 	// ClockSkew says when a record is out of order.
 	ClockSkew ClockSkew
+	// Revision is any text. Another one has the existing rows read again.
+	Revision string
 	// Checksum stands for all that decides which steps a record is. It is not 0.
 	Checksum uint32
 

@@ -23,7 +23,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
+	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay", "revision"}
 	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", "at_commit", keyService, keyRelease, keyReplica, keyTrace}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -93,6 +93,8 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		case "on_delete":
 			m.onDeleteAt = p.place(key)
 			m.OnDelete, err = p.onDelete(value)
+		case "revision":
+			m.Revision, err = p.text("revision", value)
 		case "delay":
 			m.Delay, err = p.duration("delay", value, "write how long a record may take to reach the source, like 30s")
 		case "clock_skew":

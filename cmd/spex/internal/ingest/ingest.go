@@ -188,7 +188,7 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 			specs, _ := ingest.SpecsOf(ctx, c, m) // without an earlier list, all deviations count
 			before = view.ReadStanding(ctx, a, c, specs...)
 		}
-		counts, err := RunPipeline(ctx, a, options, o.metricsListen, true)
+		counts, err := o.follow(ctx, a, options, args)
 		if err != nil && counts.Records == 0 {
 			return err
 		}
