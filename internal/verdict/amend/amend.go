@@ -1,5 +1,6 @@
-// Package amend changes the document of a specification: it adds transitions, raises time limits, and turns rules into comments. It
-// edits the text, so comments, layout and order stay, and it reads each result again to see that it means what it should.
+// Package amend changes the document of a specification: it adds transitions, raises time limits, and narrows rules or turns them into
+// comments. It also changes which rows count in a mapping. It edits the text, so comments, layout and order stay, and it reads each
+// result again to see that it means what it should.
 package amend
 
 import (

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -113,6 +115,44 @@ func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
 	return d.change(edits, &want, fmt.Sprintf("rule %q no longer requires %s; its other conditions stay", want.Rules[i].Name, dropped))
 }
 
+// SetWhen gives the rule at a position of Spec.Rules another condition, which leaves out what an exception says in words.
+func (d *Draft) SetWhen(i int, when, exception, comment string) error {
+	_, rule, err := d.ruleNodes(i)
+	if err != nil {
+		return err
+	}
+	edits, err := d.doc.setField(rule, "when", d.doc.name(when), comment)
+	if err != nil {
+		return err
+	}
+	want := *d.Spec
+	want.Rules = slices.Clone(want.Rules)
+	r := &want.Rules[i]
+	r.When = when
+	described := strings.TrimSpace(r.Description + " Not if " + exception + ".")
+	if more, err := d.doc.setField(rule, "description", d.doc.name(described), ""); err == nil && r.Description != "" {
+		r.Description = described
+		edits = append(edits, more...)
+	}
+	return d.change(edits, &want, fmt.Sprintf("rule %q does not apply if %s, and stays for all others", r.Name, exception))
+}
+
+// DeclareText lets rules read a field that the specification does not declare yet.
+func (d *Draft) DeclareText(name string) error {
+	owner, key, value := d.doc.root, "data", "{"+d.doc.name(name)+": "+d.doc.name("text")+"}"
+	if _, data := field(owner, "data"); data != nil {
+		owner, key, value = data, name, d.doc.name("text")
+	}
+	edits, err := d.doc.setField(owner, key, value, "")
+	if err != nil {
+		return err
+	}
+	want := *d.Spec
+	want.Data = map[string]typesv1.DataType{name: typesv1.DataType_DATA_TYPE_TEXT}
+	maps.Copy(want.Data, d.Spec.Data)
+	return d.change(edits, &want, fmt.Sprintf("rules may read the field %q", name))
+}
+
 // SetWithin sets the time limit of the rule at a position of Spec.Rules.
 func (d *Draft) SetWithin(i int, limit time.Duration, comment string) error {
 	_, rule, err := d.ruleNodes(i)
@@ -170,4 +210,17 @@ func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) er
 		return err
 	}
 	return d.change(edits, &want, fmt.Sprintf("%s is %s instead of %s", subject, text, spec.FormatDuration(old)))
+}
+
+// LimitFor returns the time limit for the longest wait that was right: twice that, rounded up to whole days, hours, minutes or seconds.
+func LimitFor(wait time.Duration) time.Duration {
+	const day = 24 * time.Hour
+	wait = min(wait, 100*365*day) // twice as much fits a duration
+	unit := time.Second
+	for _, larger := range []time.Duration{time.Minute, time.Hour, day} {
+		if wait >= larger {
+			unit = larger
+		}
+	}
+	return (2*wait + unit - 1).Truncate(unit)
 }

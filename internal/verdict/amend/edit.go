@@ -48,7 +48,8 @@ func (d *document) commentAbove(i int, comment string) edit {
 	return insert(d.starts[i], d.indentation(i)+"# "+oneLine(comment)+"\n")
 }
 
-// setField gives a field of a map a value, which is written already. A new field goes before the transitions, or else first.
+// setField gives a field of a map a value, which is written already. A new field goes before the transitions or before what a rule
+// demands, or else first.
 func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, error) {
 	if m.Kind != yaml.MappingNode {
 		return nil, errNotation
@@ -63,7 +64,9 @@ func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, 
 	}
 	transitions, _ := field(m, "transitions")
 	parts, _ := field(m, "parts")
-	next := cmp.Or(transitions, parts, m.Content[0])
+	require, _ := field(m, "require")
+	expect, _ := field(m, "expect")
+	next := cmp.Or(transitions, parts, require, expect, m.Content[0])
 	i := next.Line - 1
 	indent := strings.Repeat(" ", next.Column-1)
 	switch {
@@ -78,12 +81,16 @@ func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, 
 	return []edit{d.commentAbove(i, comment), insert(d.starts[i], indent+text+"\n")}, nil
 }
 
-// endOfScalar returns the offset after a text or an alias.
+// endOfScalar returns the offset after a text, an alias or a list in brackets.
 func (d *document) endOfScalar(n *yaml.Node) (int, error) {
 	at := d.offset(n)
 	quoted := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
 	switch {
 	case n.Anchor != "":
+	case n.Kind == yaml.SequenceNode:
+		if _, closing, found := d.closingOf(n); found && n.Style&yaml.FlowStyle != 0 {
+			return closing + 1, nil
+		}
 	case quoted, n.Kind == yaml.AliasNode:
 		return at + len(token.FindString(d.text[at:])), nil
 	case strings.HasPrefix(d.text[at:], n.Value):

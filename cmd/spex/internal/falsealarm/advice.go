@@ -3,6 +3,7 @@ package falsealarm
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,7 +38,7 @@ func Advise(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) Advi
 	t := d.GetTransition()
 	switch kind := d.GetKind(); {
 	case kind == triage.RuleBroken:
-		return Advice{If: "the rule is wrong, switch it off", Command: amend}
+		return Advice{If: "the rule is wrong for all instances, switch it off", Command: amend}
 	case kind == triage.RuleOverdue, kind == triage.Timeout && d.GetInstanceState() != "":
 		return Advice{If: "the time limit is too short", Command: amend}
 	case kind == triage.Lost, t.GetAction() == spec.Missed:
@@ -59,6 +60,30 @@ func Advise(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) Advi
 	step := view.ShellWord(view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo()))
 	accept := fmt.Sprintf("spex model accept %s %s%s --owner OWNER --reason REASON", view.ShellWord(d.GetSpec()), step, force)
 	return Advice{right, accept, "it is the model that lacks the step"}
+}
+
+// AdviseInstance returns the command that accepts the newest instance of a deviation which the specification does not excuse yet. It
+// reports false if there is none among the examples.
+func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) (Advice, bool) {
+	m, _, err := c.GetSpecification(ctx, d.GetSpec(), 0)
+	if err != nil {
+		return Advice{}, false
+	}
+	newest, err := spec.FromProto(m)
+	if err != nil {
+		return Advice{}, false
+	}
+	ids := instancesOf(d)
+	for _, id := range slices.Concat(ids[min(1, len(ids)):], ids) {
+		r, err := readRun(ctx, c, id)
+		if err != nil || r.Instance == nil {
+			continue
+		}
+		if places, err := unexcused(newest, d.GetRule(), r); d.GetRule() == "" || err == nil && len(places) > 0 {
+			return Advice{If: view.ShellWord(id) + " is right", Command: "spex spec amend --instance " + view.ShellWord(id)}, true
+		}
+	}
+	return Advice{}, false
 }
 
 // GlobalFlags returns the global flags that a command was given, each after a space. Ids are the same in every cluster and

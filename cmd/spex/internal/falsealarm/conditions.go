@@ -58,7 +58,7 @@ func (e *Editor) refutedBy(ctx context.Context, d *spexv1.DeviationInfo) (refute
 	if err != nil {
 		return nil, nil, err
 	}
-	at := slices.IndexFunc(judged.Rules, func(r spec.Rule) bool { return r.Name == d.GetRule() })
+	at := ruleIndex(judged, d.GetRule())
 	if at < 0 {
 		return nil, nil, nil
 	}

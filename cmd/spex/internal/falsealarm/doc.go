@@ -1,3 +1,3 @@
-// Package falsealarm has the parts of spex spec amend --accept: the advice that names the command, the search for the deviation and
-// the file, the change that allows the deviation, and the migration.
+// Package falsealarm has the parts of spex spec amend --instance and --accept: the advice that names the commands, the search for the
+// deviation and the files, the changes that allow an instance or a deviation, and the migration.
 package falsealarm

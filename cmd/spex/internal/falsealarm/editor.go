@@ -1,7 +1,6 @@
 package falsealarm
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +36,7 @@ type Editor struct {
 // Accept changes the draft for a deviation whose Advice has no obstacle, unless the draft allows the deviation already. After an
 // error, the draft must not be used.
 func (e *Editor) Accept(ctx context.Context, d *spexv1.DeviationInfo, comment string) error {
-	rule := slices.IndexFunc(e.Draft.Spec.Rules, func(r spec.Rule) bool { return r.Name == d.GetRule() })
+	rule := ruleIndex(e.Draft.Spec, d.GetRule())
 	switch kind := d.GetKind(); {
 	case kind == triage.Step:
 		return e.allowStep(ctx, d, comment)
@@ -136,19 +135,11 @@ func instancesOf(d *spexv1.DeviationInfo) []string {
 // readHistories calls use with the steps of each instance, in the order in which they happened. An instance that is gone has none.
 func (e *Editor) readHistories(ctx context.Context, ids []string, use func([]*spexv1.Step)) error {
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
-		var history []*spexv1.Step
-		for step, err := range e.Client.History(ctx, id) {
-			if errors.Is(err, client.ErrInstanceNotFound) {
-				break
-			} else if err != nil {
-				return err
-			}
-			history = append(history, step)
+		r, err := readRun(ctx, e.Client, id)
+		if err != nil {
+			return err
 		}
-		slices.SortFunc(history, func(a, b *spexv1.Step) int {
-			return cmp.Or(cmp.Compare(a.GetPlace(), b.GetPlace()), cmp.Compare(a.GetSeq(), b.GetSeq()))
-		})
-		use(history)
+		use(r.steps)
 	}
 	return nil
 }

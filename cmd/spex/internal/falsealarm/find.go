@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,8 +15,10 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -31,12 +34,9 @@ func FindDeviation(ctx context.Context, a *cli.App, c *client.Client, specName, 
 		req.Ids = []string{text}
 		req.Occurrences = maxHistories
 	}
-	resp, err := view.ListDeviations(ctx, a, c, req)
+	resp, err := ListDeviations(ctx, a, c, req)
 	if err != nil {
 		return nil, err
-	}
-	if failures := resp.GetFailures(); len(failures) > 0 {
-		return nil, &client.PartialError{Failures: failures}
 	}
 	found := slices.DeleteFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool {
 		return text != d.GetId() && !hasTitle(d, text) && !hasTitle(d, strings.TrimPrefix(text, d.GetConformance()+": "))
@@ -57,40 +57,95 @@ func FindDeviation(ctx context.Context, a *cli.App, c *client.Client, specName, 
 	return nil, cli.AnswerNo("the namespace %q has no deviation %q: 'spex deviations' lists the ids", a.Namespace(), text)
 }
 
+// ListDeviations fails unless all shards have responded.
+func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	resp, err := view.ListDeviations(ctx, a, c, req)
+	if failures := resp.GetFailures(); err == nil && len(failures) > 0 {
+		return nil, &client.PartialError{Failures: failures}
+	}
+	return resp, err
+}
+
 // hasTitle reports whether a text is the title of a deviation, as JSON has it or as people read it.
 func hasTitle(d *spexv1.DeviationInfo, text string) bool {
 	title := d.GetTitle()
 	return text == title || text == steptext.Prose(title) || steptext.Notation(text) == title
 }
 
-// maxSearched bounds the files and directories that FindFile looks at.
+// maxSearched bounds the files and directories that a Search looks at.
 const maxSearched = 200_000
 
-// FindFile returns the YAML file of a specification below the working directory. Of several, it takes the one that means the same.
-func FindFile(applied *spec.Specification) (string, error) {
-	var named, same []string
+// Search has the files and directories in which the files of a specification are looked for. Without any, that is the working directory.
+type Search []string
+
+// each calls a function with each YAML file.
+func (s Search) each(use func(path string)) error {
+	if len(s) == 0 {
+		s = Search{"."}
+	}
 	searched := 0
-	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
-		searched++
-		switch {
-		case searched > maxSearched:
-			return cli.AnswerNo("this directory has too many files to search: add the file of %q to the command", applied.Name)
-		case err != nil, path == ".":
-			return nil
-		case entry.IsDir() && isForeign(entry.Name()):
-			return fs.SkipDir
-		case !entry.Type().IsRegular(), !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(path)):
-			return nil
+	for _, root := range s {
+		if info, err := os.Stat(root); err != nil {
+			return err
+		} else if !info.IsDir() {
+			use(root)
+			continue
 		}
-		s := readIfNamed(path, applied.Name)
-		if s == nil {
+		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+			searched++
+			switch {
+			case searched > maxSearched:
+				return cli.AnswerNo("this directory has too many files to search: add the file of the specification to the command")
+			case err != nil, path == root:
+			case entry.IsDir() && isForeign(entry.Name()):
+				return fs.SkipDir
+			case entry.Type().IsRegular() && slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(path)):
+				use(path)
+			}
 			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Mapping returns the mapping that takes the rows of a database for the instances of a specification. Without one, it returns nil.
+func (s Search) Mapping(specName string) (path string, m *amend.Mapping, err error) {
+	var paths []string
+	err = s.each(func(candidate string) {
+		data, err := specfile.Read(candidate)
+		if err != nil {
+			return
+		}
+		parsed, err := mapping.Parse(candidate, data)
+		if err != nil || !parsed.Source.Abilities().ReadsAllRows {
+			return
+		}
+		if found, err := amend.NewMapping(data); err == nil && ownStep(found, specName).Table != "" {
+			path, m = candidate, found
+			paths = append(paths, candidate)
+		}
+	})
+	if err == nil && len(paths) > 1 {
+		err = cli.AnswerNo("%s each map rows to %q: add the directory with the files in use to the command", wording.List(paths, "and"), specName)
+	}
+	return path, m, err
+}
+
+// Spec returns the YAML file of a specification. Of several, it takes the one that means the same.
+func (s Search) Spec(applied *spec.Specification) (string, error) {
+	var named, same []string
+	err := s.each(func(path string) {
+		found := readIfNamed(path, applied.Name)
+		if found == nil {
+			return
 		}
 		named = append(named, path)
-		if proto.Equal(s.Proto(), applied.Proto()) {
+		if proto.Equal(found.Proto(), applied.Proto()) {
 			same = append(same, path)
 		}
-		return nil
 	})
 	switch {
 	case err != nil:

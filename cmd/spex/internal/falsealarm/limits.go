@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
@@ -28,10 +29,7 @@ func (e *Editor) raiseDeadline(ctx context.Context, d *spexv1.DeviationInfo, i i
 	if err != nil && e.Within == nil {
 		return fmt.Errorf("its limit is the expression %q: change that by hand, or add --within with a duration or none", rule.Within)
 	}
-	limit, err := e.newLimit(ctx, d, old, func(began, later *spexv1.Step) bool {
-		otherKey := slices.ContainsFunc(rule.Per, func(field string) bool { return began.GetData()[field] != later.GetData()[field] })
-		return slices.Contains(rule.Expect, later.GetAction()) && !otherKey
-	})
+	limit, err := e.newLimit(ctx, d, old, meets(rule))
 	switch {
 	case err != nil:
 		return err
@@ -43,20 +41,42 @@ func (e *Editor) raiseDeadline(ctx context.Context, d *spexv1.DeviationInfo, i i
 	return e.Draft.SetWithin(i, limit, comment)
 }
 
+func meets(rule spec.Rule) endsWait {
+	return func(began, later *spexv1.Step) bool {
+		otherKey := slices.ContainsFunc(rule.Per, func(field string) bool { return began.GetData()[field] != later.GetData()[field] })
+		return slices.Contains(rule.Expect, later.GetAction()) && !otherKey
+	}
+}
+
+// limitOf returns the present time limit that a deviation is about, or 0, and what ends its wait. isFixed is false for a deviation
+// without such a limit, or with one that is calculated.
+func (e *Editor) limitOf(d *spexv1.DeviationInfo) (limit time.Duration, ends endsWait, isFixed bool) {
+	if d.GetKind() == triage.Timeout {
+		state := d.GetInstanceState()
+		limit, renewed := e.Draft.Timeout(state)
+		table := lookup.New(e.Draft.Spec.Proto())
+		return limit, func(_, later *spexv1.Step) bool {
+			return later.GetState() != state || renewed && !table.Idles(model.Transition(transitionOfStep(later)))
+		}, true
+	}
+	i := ruleIndex(e.Draft.Spec, d.GetRule())
+	if d.GetKind() != triage.RuleOverdue || i < 0 {
+		return 0, nil, false
+	}
+	limit, err := spec.ParseDuration(e.Draft.Spec.Rules[i].Within)
+	return limit, meets(e.Draft.Spec.Rules[i]), err == nil
+}
+
 func (e *Editor) raiseTimeout(ctx context.Context, d *spexv1.DeviationInfo, comment string) error {
-	state := d.GetInstanceState()
-	old, renewed := e.Draft.Timeout(state)
+	old, ends, _ := e.limitOf(d)
 	if old == 0 {
 		return nil
 	}
-	table := lookup.New(e.Draft.Spec.Proto())
-	limit, err := e.newLimit(ctx, d, old, func(_, later *spexv1.Step) bool {
-		return later.GetState() != state || renewed && !table.Idles(model.Transition(transitionOfStep(later)))
-	})
+	limit, err := e.newLimit(ctx, d, old, ends)
 	if err != nil || limit == old {
 		return err
 	}
-	return e.Draft.SetTimeout(state, limit, comment)
+	return e.Draft.SetTimeout(d.GetInstanceState(), limit, comment)
 }
 
 // newLimit returns Within, or else twice the longest wait. A limit stays if it was raised above all waits already.
@@ -81,7 +101,7 @@ func (e *Editor) newLimit(ctx context.Context, d *spexv1.DeviationInfo, old time
 	if !missed {
 		return old, nil
 	}
-	return twiceRounded(max(longest, old)), nil
+	return amend.LimitFor(max(longest, old)), nil
 }
 
 // longestWait returns the longest of the waits in a history that a deviation is about. A wait that has not ended counts until now.
@@ -127,16 +147,3 @@ func overdueSince(d *spexv1.DeviationInfo, steps []*spexv1.Step, ends endsWait) 
 }
 
 func happened(s *spexv1.Step) time.Time { return cmp.Or(s.GetEventTime(), s.GetTime()).AsTime() }
-
-// twiceRounded doubles a wait, and rounds the result up to whole days, hours, minutes or seconds.
-func twiceRounded(wait time.Duration) time.Duration {
-	const day = 24 * time.Hour
-	wait = min(wait, 100*365*day) // twice as much fits a duration
-	unit := time.Second
-	for _, larger := range []time.Duration{time.Minute, time.Hour, day} {
-		if wait >= larger {
-			unit = larger
-		}
-	}
-	return (2*wait + unit - 1).Truncate(unit)
-}

@@ -91,11 +91,16 @@ func searchCommand(specName, where string) string {
 	return "spex instance list" + specName + " --where " + view.ShellWord(where)
 }
 
-// advise writes the command that ends a false alarm, with the global flags of this command.
+// advise writes the commands that end a false alarm, with the global flags of this command.
 func advise(ctx context.Context, w io.Writer, c *client.Client, d *spexv1.DeviationInfo, globalFlags string) {
-	if d.GetState() != triage.Fixed {
-		cli.Printf(w, "%s%s\n", falsealarm.Advise(ctx, c, d).String(), globalFlags)
+	if d.GetState() == triage.Fixed {
+		return
 	}
+	forAll := falsealarm.Advise(ctx, c, d)
+	if forOne, has := falsealarm.AdviseInstance(ctx, c, d); has && forAll.Obstacle == "" {
+		cli.Printf(w, "%s%s\n", forOne.String(), globalFlags)
+	}
+	cli.Printf(w, "%s%s\n", forAll.String(), globalFlags)
 }
 
 // sparkline draws counts as bars. Only 0 has none.

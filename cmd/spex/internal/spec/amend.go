@@ -34,8 +34,9 @@ import (
 type amendFlags struct {
 	dryRun, widen bool
 	version       uint64
-	// The other flags are for accept.
+	// The other flags are for accept and instance.
 	accept                []string
+	instance, unless      string
 	owner, reason, within string
 }
 
@@ -44,10 +45,22 @@ func newSpecAmendCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "amend [FILE...]",
 		Short: "End a false alarm, or write accepted transitions into the file of a specification",
-		Long: `With --accept, end a false alarm. The command changes the file of the specification,
-applies it, migrates the instances, and marks the deviation fixed. Give the id that
-'spex deviations' shows, or the text of its first column. Without FILE, the command searches
-below the working directory. The file must mean the same as the newest version.
+		Long: `With --instance, say that an instance is right. The command accepts all that the instance
+and its child rows broke, and keeps each rule for all other instances. It changes the files,
+applies them, migrates the instances, and marks each deviation fixed that has no other instance.
+It searches the files below the working directory, or in each FILE, which may be a directory.
+
+  a broken rule      does not apply to what sets the instance apart, such as its means of
+                     payment, or to --unless. If nothing does, only that instance is excused
+  a forbidden step   becomes a transition
+  a time limit       is raised to twice the wait of that instance
+  a new state        of a child row joins the mapping, and counts if that ends the alarm
+
+The command refuses a change that would also excuse a deviation marked known or fixed.
+
+With --accept, end a deviation for all its instances. That is how you switch a rule off. Give
+the id that 'spex deviations' shows, or the text of its first column. The file must mean the
+same as the newest version.
 
   a forbidden step   becomes a transition, as do the forbidden steps that it led to. A step
                      without an action gets one that is named after its target state
@@ -59,15 +72,16 @@ below the working directory. The file must mean the same as the newest version.
 If the file cannot take all deviations, or the cluster refuses it, nothing changes. After any
 other failure, run the command again. It needs the role owner.
 
-Without --accept, write the transitions that were accepted, by 'spex model accept' or in the
+Without either flag, write the transitions that were accepted, by 'spex model accept' or in the
 web UI, into each FILE. Nothing changes in the cluster until 'spex spec apply'. The command
 names the acceptances that it leaves out, and still ends with status 0: those that expire,
 those whose states or actions the file lacks, and those with which it would lose a transition.
 
 Each change gets a comment with its owner and reason, except in JSON. The rest of the file
 stays as it is. A transition needs --widen if "*" would then allow more than was accepted.
-Without --accept, the same holds for parts.`,
-		Example: `  spex spec amend --accept 3f2a91c07e
+Without either flag, the same holds for parts.`,
+		Example: `  spex spec amend --instance order-4711 --reason 'paid by bank transfer'
+  spex spec amend --accept 3f2a91c07e
   spex spec amend order.yaml --accept 'timeout in state "paid"' --within 3d --reason weekends
   spex spec amend order.yaml && spex spec apply order.yaml`,
 		Args: flags.checkArgs,
@@ -76,6 +90,9 @@ Without --accept, the same holds for parts.`,
 				if format, _ := ltsfile.FormatOf(file); file == "-" || format == ltsfile.Mermaid {
 					return cli.Usagef("%s is not a YAML file: 'spex spec get NAME > NAME.yaml' writes one", file)
 				}
+			}
+			if flags.instance != "" {
+				return flags.acceptInstance(cmd.Context(), a, args)
 			}
 			if len(flags.accept) > 0 {
 				return flags.acceptDeviations(cmd.Context(), a, cmp.Or(args...))
@@ -101,15 +118,22 @@ Without --accept, the same holds for parts.`,
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "change nothing, and show what would change")
 	cmd.Flags().BoolVar(&flags.widen, "widen", false, `also add transitions with which "*" or parts allow more than was accepted`)
 	cmd.Flags().Uint64Var(&flags.version, "spec-version", 0, "take the acceptances of this version (default: the newest)")
+	cmd.Flags().StringVar(&flags.instance, "instance", "", "the `id` of an instance that is right")
+	cmd.Flags().StringVar(&flags.unless, "unless", "", "with --instance: what sets it apart, as a `condition` of rules")
 	cmd.Flags().StringArrayVar(&flags.accept, "accept", nil, "the id or text of a `deviation` that is a false alarm; repeatable within one specification")
-	cmd.Flags().StringVar(&flags.owner, "owner", "", "with --accept: who is responsible for the decision")
-	cmd.Flags().StringVar(&flags.reason, "reason", "", "with --accept: why the alarm is false")
+	cmd.Flags().StringVar(&flags.owner, "owner", "", "with --instance or --accept: who is responsible for the decision")
+	cmd.Flags().StringVar(&flags.reason, "reason", "", "with --instance or --accept: why the alarm is false")
 	cmd.Flags().StringVar(&flags.within, "within", "", "with --accept: the new time `limit`, such as 3d, or none")
 	return cmd
 }
 
 func (f *amendFlags) checkArgs(cmd *cobra.Command, args []string) error {
 	switch accepts := len(f.accept) > 0; {
+	case f.instance != "" && (accepts || f.within != "" || f.version != 0):
+		return cli.Usagef("--instance takes neither --accept, --within nor --spec-version")
+	case f.instance != "":
+	case f.unless != "":
+		return cli.Usagef("--unless is for --instance")
 	case !accepts && cmp.Or(f.owner, f.reason, f.within) != "":
 		return cli.Usagef("--owner, --reason and --within are for --accept")
 	case !accepts:

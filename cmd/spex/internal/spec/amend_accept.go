@@ -40,7 +40,7 @@ type falseAlarmJSON struct {
 	Fixed      bool                  `json:"fixed"`      // all is done, and the deviations are marked fixed
 }
 
-// falseAlarm is a run of spec amend --accept. It prepares everything before it changes anything, and each change can be repeated.
+// falseAlarm is what spec amend --accept or --instance does to one specification. It prepares everything before it changes anything, and each change can be repeated.
 type falseAlarm struct {
 	flags  amendFlags
 	app    *cli.App
@@ -50,11 +50,17 @@ type falseAlarm struct {
 	deviations []*spexv1.DeviationInfo
 	mark       *spexv1.MarkDeviationsRequest
 	// base is the version that was the newest at the start.
-	base              uint64
+	base uint64
+	// applied is that version, and old what document means.
+	applied, old      *spec.Specification
+	editor            *falsealarm.Editor
 	document, amended []byte
 	// next is what amended means.
 	next *spec.Specification
-	out  falseAlarmJSON
+	// unchecked counts the instances that lack earlier steps for a changed rule. With hasMapping, its next revision brings these back.
+	unchecked  uint64
+	hasMapping bool
+	out        falseAlarmJSON
 }
 
 // acceptDeviations runs spec amend --accept. Without a file, it searches for one.
@@ -84,7 +90,11 @@ func (f amendFlags) acceptDeviations(ctx context.Context, a *cli.App, file strin
 		if err := r.apply(context.WithoutCancel(ctx)); err != nil { // Ctrl-C must not come between the file and the cluster
 			return err
 		}
-		err := r.finish(ctx)
+		err := r.migrate(ctx)
+		if err == nil { // the mark covers what instances did before they moved
+			_, err = c.MarkDeviations(ctx, r.mark)
+			r.out.Fixed = err == nil
+		}
 		if err != nil {
 			err = fmt.Errorf("version %d is applied, but the alarm has not ended, so run the command again: %w", r.out.Version, err)
 		}
@@ -122,19 +132,38 @@ func (r *falseAlarm) find(ctx context.Context) error {
 		return cli.Usagef("--within is for a missed deadline or a timeout")
 	}
 	slices.SortStableFunc(r.deviations, func(a, b *spexv1.DeviationInfo) int { return cmp.Compare(triage.FirstAt(a), triage.FirstAt(b)) })
-	note := "accepted into the specification"
-	if r.flags.reason != "" {
-		note += ": " + r.flags.reason
-	}
-	r.mark = &spexv1.MarkDeviationsRequest{Ids: r.out.Deviations, State: triage.Fixed, Owner: r.flags.owner, Note: note}
+	r.mark = r.flags.mark(r.out.Deviations...)
 	if err := api.CheckMark(r.mark); err != nil {
 		return cli.Usagef("%v", api.ErrorOf(err).Message)
 	}
 	return nil
 }
 
+// mark returns the request that closes some deviations.
+func (f amendFlags) mark(ids ...string) *spexv1.MarkDeviationsRequest {
+	note := "accepted into the specification"
+	if f.reason != "" {
+		note += ": " + f.reason
+	}
+	return &spexv1.MarkDeviationsRequest{Ids: ids, State: triage.Fixed, Owner: f.owner, Note: note}
+}
+
 // prepare amends the document in memory.
 func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
+	if err := r.open(ctx, nil); err != nil {
+		return err
+	}
+	r.editor.Within = within
+	for _, d := range r.deviations {
+		if err := r.editor.Accept(ctx, d, r.comment(d, r.editor.Now)); err != nil {
+			return fmt.Errorf("%s cannot take %s, so nothing is changed: %w", r.out.File, d.GetId(), err)
+		}
+	}
+	return r.close()
+}
+
+// open reads the newest version and the file, and makes the editor. Without a file, it searches for one.
+func (r *falseAlarm) open(ctx context.Context, search falsealarm.Search) error {
 	applied, err := readApplied(ctx, r.client, r.out.Name, 0)
 	if err != nil {
 		return err
@@ -142,41 +171,41 @@ func (r *falseAlarm) prepare(ctx context.Context, within *time.Duration) error {
 	if applied.ofRollout {
 		return cli.AnswerNo("a rollout of %q is open, so nothing is changed: end it first, or edit the new file and run 'spex spec apply --rollout' again", r.out.Name)
 	}
-	r.base = applied.version
+	r.base, r.applied = applied.version, applied.spec
 	if r.out.File == "" {
-		if r.out.File, err = falsealarm.FindFile(applied.spec); err != nil {
+		if r.out.File, err = search.Spec(applied.spec); err != nil {
 			return err
 		}
 	}
-	file := r.out.File
-	old, draft, err := readToAmend(r.app, file)
+	old, draft, err := readToAmend(r.app, r.out.File)
 	if err != nil {
 		return err
 	}
-	r.document = draft.Document
+	r.old, r.document = old, draft.Document
 	now, err := view.ClusterClock(ctx, r.app, r.client)
 	if err != nil {
 		return err
 	}
-	editor := falsealarm.Editor{Client: r.client, Draft: draft, Version: r.base, Now: now(), Within: within, Widen: r.flags.widen}
-	for _, d := range r.deviations {
-		if err := editor.Accept(ctx, d, r.comment(d, editor.Now)); err != nil {
-			return fmt.Errorf("%s cannot take %s, so nothing is changed: %w", file, d.GetId(), err)
-		}
-	}
+	r.editor = &falsealarm.Editor{Client: r.client, Draft: draft, Version: r.base, Now: now(), Widen: r.flags.widen}
+	return nil
+}
+
+// close checks what the editor has made of the document.
+func (r *falseAlarm) close() (err error) {
+	file, draft := r.out.File, r.editor.Draft
 	r.amended = draft.Document
 	if r.next, err = compile.Parse(file, r.amended); err != nil {
 		return err
 	}
 	// The cluster has the result already if the response to an earlier run was lost.
-	if newest := applied.spec.Proto(); !proto.Equal(old.Proto(), newest) && !proto.Equal(r.next.Proto(), newest) {
+	if newest := r.applied.Proto(); !proto.Equal(r.old.Proto(), newest) && !proto.Equal(r.next.Proto(), newest) {
 		return cli.AnswerNo("%s differs from version %d of %q, so nothing is changed: update the file, or apply it with 'spex spec apply %s', and run the command again",
-			file, r.base, old.Name, view.ShellWord(file))
+			file, r.base, r.old.Name, view.ShellWord(file))
 	}
-	r.out.Added = cli.MapSlice(editor.Added, transitionToJSON)
-	r.out.Implied = cli.MapSlice(editor.Implied, transitionToJSON)
+	r.out.Added = cli.MapSlice(r.editor.Added, transitionToJSON)
+	r.out.Implied = cli.MapSlice(r.editor.Implied, transitionToJSON)
 	r.out.Changes = append([]string{}, draft.Changes...)
-	r.out.Warnings = newWarnings(old, draft)
+	r.out.Warnings = newWarnings(r.old, draft)
 	return nil
 }
 
@@ -211,8 +240,8 @@ func (r *falseAlarm) apply(ctx context.Context) error {
 	return nil
 }
 
-// finish migrates the instances, and then marks the deviations, so that the mark covers what instances did before they moved.
-func (r *falseAlarm) finish(ctx context.Context) error {
+// migrate moves the instances to the new version.
+func (r *falseAlarm) migrate(ctx context.Context) error {
 	progress := r.app.StartProgress(func() string { return "the shards move their instances" })
 	moved, err := falsealarm.Migrate(ctx, r.client, r.next, max(r.base, r.out.Version))
 	progress.Stop()
@@ -220,8 +249,9 @@ func (r *falseAlarm) finish(ctx context.Context) error {
 		return err
 	}
 	r.out.Moved = moved.GetMoved()
-	if n := moved.GetUnchecked(); n > 0 {
-		r.warnf("a changed rule may be unchecked for %s, whose earlier steps Spex lacks; for rows of a database, 'spex ingest --read-again' brings them back", cli.Plural(n, "instance"))
+	r.unchecked = moved.GetUnchecked()
+	if r.unchecked > 0 && !r.hasMapping {
+		r.warnf("a changed rule may be unchecked for %s, whose earlier steps Spex lacks; for rows of a database, 'spex ingest --read-again' brings them back", cli.Plural(r.unchecked, "instance"))
 	}
 	if n := moved.GetOverdue(); n > 0 {
 		r.warnf("a new time limit has passed already for %s", cli.Plural(n, "instance"))
@@ -239,9 +269,7 @@ func (r *falseAlarm) finish(ctx context.Context) error {
 	if falsealarm.HasBusy(moved) {
 		return cli.AnswerNo("not all instances could move")
 	}
-	_, err = r.client.MarkDeviations(ctx, r.mark)
-	r.out.Fixed = err == nil
-	return err
+	return nil
 }
 
 func (r *falseAlarm) warnf(format string, args ...any) {

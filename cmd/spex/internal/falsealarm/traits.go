@@ -1,0 +1,209 @@
+package falsealarm
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A trait is something that an instance has, and that may set it apart from those that keep a rule.
+type trait struct {
+	// is and isNot are conditions of rules, and says is the first in words.
+	is, isNot, says string
+	// field, unless it is empty, must be declared.
+	field string
+	// meta is the value of that field if the trait is one of the metadata.
+	meta *string
+	// lasts is set if instances keep it. Any other trait may be only a symptom of the fault, such as "nothing is paid yet", which
+	// all instances have at some time.
+	lasts bool
+	// values counts those that other instances have in its place. The fewer there are, the more it stands out.
+	values int
+}
+
+// A field with more than fewValues names things, and not kinds of them.
+const fewValues = 12
+
+// traitsOf returns those that an instance has at the steps which break a rule, the likeliest causes first. others is a sample.
+func traitsOf(s *spec.Specification, rule spec.Rule, r run, places []int, others []run) []trait {
+	f := traitFinder{s, rule, others}
+	var lasting, passing []trait
+	for _, name := range slices.Sorted(maps.Keys(r.GetMeta())) {
+		lasting = append(lasting, f.ofMeta(name, r.GetMeta()[name])...)
+	}
+	first := r.steps[places[0]]
+	passing = append(passing, f.ofData("data", first, false)...)
+	var states []string
+	for _, place := range places {
+		states = append(states, r.steps[place].GetState())
+	}
+	ofStates := f.ofStates(slices.Compact(slices.Sorted(slices.Values(states))), first)
+	var counts []trait
+	seen := map[string]bool{}
+	for _, step := range slices.Backward(r.steps[:places[0]]) {
+		action := step.GetAction()
+		hasTotals := len(rule.Per)+len(rule.ForEvery) == 0 && slices.Contains(s.Actions(), action)
+		if !hasTotals {
+			continue
+		}
+		lasting = append(lasting, f.ofRows(step)...)
+		if !seen[action] {
+			seen[action] = true
+			passing = append(passing, f.ofData(rules.Path("last", action), step, true)...)
+			counts = append(counts, f.ofAction(action)...)
+		}
+	}
+	byValues := func(a, b trait) int { return cmp.Compare(a.values, b.values) }
+	slices.SortStableFunc(lasting, byValues)
+	slices.SortStableFunc(passing, byValues)
+	var all []trait
+	for _, t := range slices.Concat(lasting, passing, counts, ofStates) {
+		isNew := !slices.ContainsFunc(all, func(o trait) bool { return o.is == t.is })
+		if isNew && t.values <= fewValues && len(all) < spec.MaxRules-1 {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+type traitFinder struct {
+	spec   *spec.Specification
+	rule   spec.Rule
+	others []run
+}
+
+// literal writes the value of a field for a rule. It returns "" for a value that is no kind of anything, such as an amount but 0.
+func (f traitFinder) literal(field, value string) string {
+	number, notNumber := strconv.ParseFloat(value, 64)
+	switch f.spec.Data[field] {
+	case typesv1.DataType_DATA_TYPE_TEXT:
+		return strconv.Quote(value)
+	case typesv1.DataType_DATA_TYPE_BOOL:
+		return strconv.FormatBool(value == "true")
+	case typesv1.DataType_DATA_TYPE_NUMBER:
+		if number == 0 && notNumber == nil {
+			return "0"
+		}
+	case typesv1.DataType_DATA_TYPE_UNSPECIFIED:
+		if notNumber != nil {
+			return strconv.Quote(value)
+		}
+	}
+	return ""
+}
+
+func (f traitFinder) ofMeta(field, value string) []trait {
+	literal := f.literal(field, value)
+	if literal == "" {
+		return nil
+	}
+	values := map[string]bool{}
+	mayLack := false
+	for _, r := range f.others {
+		v, has := r.GetMeta()[field]
+		values[v] = true
+		mayLack = mayLack || !has
+	}
+	t := comparison(rules.Path("meta", field), literal, mayLack)
+	t.says, t.field, t.meta = field+" is "+value, field, &value
+	t.lasts, t.values = true, len(values)
+	return []trait{t}
+}
+
+// comparison guards an operand that may be missing, for which the rule would be unchecked.
+func comparison(operand, literal string, mayLack bool) trait {
+	if mayLack {
+		is := fmt.Sprintf("has(%s) && %[1]s == %s", operand, literal)
+		return trait{is: is, isNot: "!(" + is + ")"}
+	}
+	return trait{is: operand + " == " + literal, isNot: operand + " != " + literal}
+}
+
+// valuesOf counts those that a field has in the steps of the sample with an action.
+func (f traitFinder) valuesOf(action, field string) int {
+	values := map[string]bool{}
+	for _, r := range f.others {
+		for _, s := range r.steps {
+			if s.GetAction() == action {
+				values[s.GetData()[field]] = true
+			}
+		}
+	}
+	return len(values)
+}
+
+// ofData returns a trait for each field of a step, which rules read as a member of an operand.
+func (f traitFinder) ofData(operand string, step *spexv1.Step, isEarlier bool) (traits []trait) {
+	for _, field := range slices.Sorted(maps.Keys(step.GetData())) {
+		value := step.GetData()[field]
+		literal := f.literal(field, value)
+		if literal == "" || field == "time" && isEarlier {
+			continue
+		}
+		t := comparison(rules.Path(operand, field), literal, true)
+		t.says, t.field = field+" is "+value, field
+		t.values = fewValues // an amount has many, and only its 0 is tried
+		if literal != "0" {
+			t.values = f.valuesOf(step.GetAction(), field)
+		}
+		traits = append(traits, t)
+	}
+	return traits
+}
+
+// ofRows returns a trait for each text of a step that adds a child row, such as its means of payment.
+func (f traitFinder) ofRows(step *spexv1.Step) (traits []trait) {
+	row, adds := strings.CutPrefix(step.GetAction(), "add_")
+	if !adds {
+		return nil
+	}
+	for _, field := range slices.Sorted(maps.Keys(step.GetData())) {
+		value := step.GetData()[field]
+		literal := f.literal(field, value)
+		if literal == "" || literal == "0" {
+			continue
+		}
+		count := fmt.Sprintf("sum(%q, %s ? 1 : 0)", step.GetAction(), comparison(rules.Path("data", field), literal, true).is)
+		traits = append(traits, trait{
+			is: count + " > 0", isNot: count + " == 0", says: fmt.Sprintf("the %s of a %s is %s", field, row, value),
+			field: field, lasts: true, values: f.valuesOf(step.GetAction(), field),
+		})
+	}
+	return traits
+}
+
+// ofAction leaves out an action that the rule counts: that it has happened is the fault itself.
+func (f traitFinder) ofAction(action string) []trait {
+	if strings.Contains(f.rule.Require, action) || slices.Contains(f.rule.Actions, action) {
+		return nil
+	}
+	count := rules.Path("count", action)
+	return []trait{{is: count + " > 0", isNot: count + " == 0", says: "a step " + action + " came before"}}
+}
+
+// ofStates takes the state of a step from its data if it has it there, as the step of a row does.
+func (f traitFinder) ofStates(states []string, step *spexv1.Step) []trait {
+	operand := "state"
+	if step.GetData()["state"] != "" && f.spec.Data["state"] == typesv1.DataType_DATA_TYPE_TEXT {
+		operand = "data.state"
+	}
+	var quoted []string
+	for _, state := range states {
+		quoted = append(quoted, strconv.Quote(state))
+	}
+	t := comparison(operand, quoted[0], false)
+	if len(states) > 1 {
+		t.is = operand + " in [" + strings.Join(quoted, ", ") + "]"
+		t.isNot = "!(" + t.is + ")"
+	}
+	t.says, t.lasts = "the state is "+strings.Join(states, " or "), true
+	return []trait{t}
+}
