@@ -28,6 +28,9 @@ func (d *Dir) Mapping() string { return filepath.Join(d.Path, "mapping.yaml") }
 // Prepare returns the path of the SQL that prepares the database.
 func (d *Dir) Prepare() string { return filepath.Join(d.Path, "prepare.sql") }
 
+// Trim returns the path of the SQL that takes back the preparation that the mapping does not need.
+func (d *Dir) Trim() string { return filepath.Join(d.Path, "trim.sql") }
+
 // Report returns the path of all that was found, for people.
 func (d *Dir) Report() string { return filepath.Join(d.Path, "report.txt") }
 
@@ -97,9 +100,12 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// WriteAll writes the mapping and the specifications. It removes those of earlier runs that nobody has edited.
+// WriteAll writes the mapping and the specifications. It removes the specifications and the Trim of earlier runs that nobody has edited.
 func (d *Dir) WriteAll(mapping []byte, specs []*Spec) error {
 	stale := d.Specs()
+	if exists(d.Trim()) {
+		stale = append(stale, d.Trim())
+	}
 	for _, s := range specs {
 		path := d.Spec(s.Guard.Name)
 		if err := d.Write(path, s.Text); err != nil {

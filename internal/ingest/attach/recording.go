@@ -54,7 +54,8 @@ func (r *Recording) Record(ctx context.Context, plan *guess.Plan, getenv func(st
 	for _, n := range plan.Nodes {
 		r.tables[n.Table.Name] = &recordedTable{Table: n.Table}
 		config.Tables = append(config.Tables, n.Table.String())
-		for _, column := range plan.OldColumns(n) {
+		for _, name := range plan.OldColumns(n) {
+			column, _ := schema.Member(name)
 			o.Needs = append(o.Needs, source.Need{Table: n.Table.Name, Column: column, Old: true, Place: "The mapping"})
 		}
 		for _, column := range n.Table.Key {
@@ -173,6 +174,8 @@ func (r *Recording) changesOf(records []source.Record) (changes []schema.Change)
 		if op != "d" {
 			c.After = rowOf(member(record, "after"))
 		}
+		t.Unfold(c.Before)
+		t.Unfold(c.After)
 		changes = append(changes, c)
 	}
 	return changes

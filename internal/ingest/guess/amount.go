@@ -39,7 +39,7 @@ func (m *measure) String() string {
 
 // name is that of its field.
 func (m *measure) name() string {
-	return strings.NewReplacer("*", "_times_", "+", "_plus_").Replace(m.String())
+	return strings.NewReplacer("*", "_times_", "+", "_plus_", schema.Arrow, "_").Replace(m.String())
 }
 
 func parseAmount(text string) *measure {
@@ -67,7 +67,9 @@ func (m *measure) expression(t *schema.Table, row string) string {
 	var terms []string
 	for _, c := range m.columns {
 		term := field(row, c)
-		if !t.Column(c).NotNull {
+		if isMember(c) { // it may be a text
+			term = fmt.Sprintf("(%s == null ? 0.0 : double(%[1]s))", term)
+		} else if !t.Column(c).NotNull {
 			term = fmt.Sprintf("(%s == null ? 0 : %[1]s)", term)
 		}
 		terms = append(terms, term)
@@ -151,7 +153,7 @@ func (p *Plan) chooseMeasures(n *Node) {
 		switch {
 		case sizes[c] == 0:
 			return 3
-		case len(besides(c, totalWords, words(n.Table.Name), vocabularyOf("grand cent minor in"))) == 0:
+		case len(besides(lastKey(c), totalWords, words(n.Table.Name), vocabularyOf("grand cent minor in"))) == 0:
 			return 0
 		case isAmount(*n.Table.Column(c)):
 			return 1

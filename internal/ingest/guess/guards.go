@@ -232,7 +232,7 @@ func (gs *Guards) Unmapped() []LeftOut {
 
 // Unguarded returns the columns of a node that look like a state or an amount, and that are in no state and in no comparison.
 func (gs *Guards) Unguarded(n *Node) []string {
-	return columnNames(n.Table, func(c schema.Column) bool {
+	columns := columnNames(n.Table, func(c schema.Column) bool {
 		isRead := func(g *Guard) bool {
 			isFlag := func(d *datum) bool { return d.of == n && d.action == marksAction && d.columns[0] == c.Name }
 			return slices.Contains(g.compared, place{n, c.Name}) || slices.ContainsFunc(g.data, isFlag)
@@ -243,4 +243,5 @@ func (gs *Guards) Unguarded(n *Node) []string {
 		isHidden := totalWords.in(c.Name) && (c.Generated || c.Kind == schema.JSON && len(n.numbers) == 0)
 		return isHidden || isPromisingColumn(n.Table, c)
 	})
+	return append(columns, gs.unread[n.Table]...)
 }

@@ -37,6 +37,10 @@ type Plan struct {
 	err     error
 	// consulted has the histories and the lookup tables.
 	consulted []*schema.Table
+	// unread has the statuses and totals in documents that are not taken, with an entry for each table that was searched.
+	unread map[*schema.Table][]string
+	// unreachable has the reasons of the tables whose links a mapping cannot follow.
+	unreachable map[*schema.Table]string
 }
 
 // LeftOut is a table with a reason.
@@ -101,9 +105,11 @@ func (n *Node) isBelow(other *Node) bool {
 	return n.Parent != nil && (n.Parent == other || n.Parent.isBelow(other))
 }
 
-// New finds the tables of a workflow. root is one of the tables.
+// New finds the tables of a workflow. root is one of the tables. It adds the members of documents that it takes to their Columns.
 func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler) (*Plan, error) {
 	p := &Plan{tables: tables, keys: references(tables), chosen: map[string]map[*schema.Table]string{}, sampler: sampler}
+	p.unread = map[*schema.Table][]string{}
+	p.unreachable = map[*schema.Table]string{}
 	if err := p.choose(root, o); err != nil {
 		return nil, err
 	}
@@ -111,6 +117,7 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 		return nil, fmt.Errorf("%s has no primary key, so its rows cannot be told apart: give it one", root)
 	}
 	first := &Node{Table: root}
+	p.open(root)
 	first.rows, first.partial = p.take(schema.Pick{Table: root})
 	p.describe(first)
 	p.add(first)
@@ -127,14 +134,32 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 
 // take returns the rows of a pick, and why some are missing.
 func (p *Plan) take(pick schema.Pick) ([]schema.Row, string) {
-	if p.err != nil {
-		return nil, ""
+	mayBeLog := pick.From != nil && isLog(pick.Table, pick.From)
+	if pick.From != nil && !mayBeLog {
+		p.open(pick.Table)
 	}
-	hasDocuments := pick.From != nil && (isLog(pick.Table, pick.From) || p.chosen[flagHistory][pick.From] != "")
+	hasDocuments := mayBeLog || p.chosen[flagHistory][pick.From] != ""
 	pick.Read = columnNames(pick.Table, func(c schema.Column) bool { return c.Kind != schema.JSON || hasDocuments })
-	sample, err := p.sampler(pick)
-	p.err = err
+	sample := p.sample(pick)
 	return sample.Rows[pick.Table], sample.Partial[pick.Table]
+}
+
+// sample returns no rows after an error.
+func (p *Plan) sample(pick schema.Pick) (sample schema.Sample) {
+	if p.err == nil {
+		sample, p.err = p.sampler(pick)
+	}
+	return sample
+}
+
+// Warnings returns a sentence for each table with a state or an amount that no option can take in.
+func (p *Plan) Warnings() (sentences []string) {
+	for _, o := range p.LeftOut {
+		if why := p.unreachable[o.Table]; why != "" && isPromising(o.Table) {
+			sentences = append(sentences, fmt.Sprintf("%s cannot be guarded: %s.", o.Table.Name, why))
+		}
+	}
+	return sentences
 }
 
 // Consulted returns the other tables whose rows New must see to come to the same plan again.
@@ -143,18 +168,30 @@ func (p *Plan) Consulted() []*schema.Table { return p.consulted }
 // Picks says which rows make a sample: some rows of the first table, with all that belongs to them.
 func (p *Plan) Picks() (picks []schema.Pick) {
 	for _, n := range p.Nodes {
-		pick := schema.Pick{Table: n.Table, Columns: n.columns, Targets: n.targets}
+		pick := schema.Pick{Table: n.Table}
 		if n.Parent != nil {
-			pick.From = n.Parent.Table
+			pick = n.pick()
 		}
 		picks = append(picks, pick)
 	}
 	return picks
 }
 
+// pick selects the rows of a child.
+func (n *Node) pick() schema.Pick {
+	pick := schema.Pick{Table: n.Table, From: n.Parent.Table, Columns: n.columns, Targets: n.targets}
+	if n.isGeneric() {
+		pick.Tag = n.tag
+		pick.Tagged = n.tagged
+	}
+	return pick
+}
+
 // OldColumns returns the columns of a node whose values before an update the mapping may come to read.
 func (p *Plan) OldColumns(n *Node) []string {
 	columns := slices.Concat(n.columns, n.numbers)
+	// An update does not repeat a large document, unless the old row is logged.
+	columns = append(columns, where(columnNames(n.Table, isDocument), n.hasMembers)...)
 	statuses := where(n.axes, func(a *axis) bool { return a.score > 0 })
 	if len(columns) == 0 && len(statuses) < 2 && len(p.Nodes) == 1 {
 		return nil
@@ -168,7 +205,7 @@ func (p *Plan) OldColumns(n *Node) []string {
 	if n.isJournal() {
 		columns = append(columns, n.Parent.state[0].column)
 	}
-	return without(append(columns, n.deleted), []string{""})
+	return without(append(columns, n.tag, n.deleted), []string{""})
 }
 
 func (p *Plan) children(n *Node) []*Node {

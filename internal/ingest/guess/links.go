@@ -10,13 +10,15 @@ import (
 )
 
 // A column whose name ends with one of keyWords names a row.
-var keyWords = vocabularyOf("id uuid uid key fk no nr number ref reference code identifier")
+var keyWords = vocabularyOf("id pk uuid uid key fk no nr number ref reference code identifier")
 
 // A link leads from a row to its parent: the columns of the row have the values of the parent's targets.
 type link struct {
 	columns, targets []string
 	// In a polymorphic link, the column tag must have the value tagged.
 	tag, tagged string
+	// otherTags has the other values that tag may have, if a table lists them.
+	otherTags []string
 	// vague is set if only rows can show that the link is one.
 	vague bool
 }
@@ -27,6 +29,19 @@ func (l link) leads(row schema.Row) string {
 		return ""
 	}
 	return valuesOf(row, l.columns)
+}
+
+// unsent returns a column of a link whose changes the database does not send, with its table, or "".
+func (l link) unsent(from, to *schema.Table) string {
+	for i, column := range l.columns {
+		if to.Column(l.targets[i]).Unsent {
+			return to.Name + "." + l.targets[i]
+		}
+		if from.Column(column).Unsent {
+			return from.Name + "." + column
+		}
+	}
+	return ""
 }
 
 // A reference is a link that the description of a table suggests.
@@ -88,7 +103,7 @@ func tagOf(t *schema.Table, column string) string {
 			return c.Name
 		}
 	}
-	return ""
+	return contentTypeOf(t, column)
 }
 
 // linksBy returns the ways in which a column may name the rows of a table: by a column such as number for order_number, or by the
@@ -182,7 +197,7 @@ func (p *Plan) chosenLinks(t *schema.Table, columns []string, parent *Node) []li
 	if parent.Parent != nil || len(columns) != len(parent.Table.Key) {
 		return nil
 	}
-	return []link{{columns: columns, targets: parent.Table.Key}}
+	return []link{{columns: columns, targets: parent.Table.Key, tag: contentTypeOf(t, columns[len(columns)-1])}}
 }
 
 // follow returns a node for the link by which most rows of a table lead to the sample of a parent. Without such rows, it takes a link
@@ -191,13 +206,20 @@ func (p *Plan) follow(t *schema.Table, parent *Node, links []link) (best *Node) 
 	_, forced := p.chosen[flagChild][t]
 	for _, l := range links {
 		n := &Node{Table: t, Parent: parent, link: l}
-		if len(parent.rows) > 0 {
-			n.rows, n.partial = p.take(schema.Pick{Table: t, From: parent.Table, Given: parent.rows, Columns: l.columns, Targets: l.targets})
+		if n.isGeneric() && !p.findContentType(n) {
+			continue
 		}
-		if l.tag != "" {
-			n.chooseTag()
+		if len(parent.rows) > 0 {
+			pick := n.pick()
+			pick.Given = parent.rows
+			n.rows, n.partial = p.take(pick)
 		}
 		trusted := l.tag == "" && (forced || !l.vague)
+		if n.isGeneric() {
+			trusted = forced || n.partial != ""
+		} else if l.tag != "" {
+			n.chooseTag()
+		}
 		if len(n.rows) == 0 && !trusted {
 			continue
 		}
@@ -230,6 +252,11 @@ func (n *Node) chooseTag() {
 // howToLink says which option makes a table a child of the first.
 func (p *Plan) howToLink(t *schema.Table) string {
 	first := p.Nodes[0].Table
+	for _, c := range t.Columns {
+		if tag := contentTypeOf(t, c.Name); tag != "" {
+			return fmt.Sprintf("its rows count only if their %s names the model of %s; otherwise write a mapping by hand", tag, first.Name)
+		}
+	}
 	if len(first.Key) == 1 {
 		return fmt.Sprintf("name its column, as in --child %s=COLUMN", t.Name)
 	}

@@ -242,7 +242,7 @@ func (n *Node) linked(row string) (conditions []string) {
 		}
 	}
 	if n.tag != "" {
-		conditions = append(conditions, invariant.Among(field(row, n.tag), []string{n.tagged}))
+		conditions = append(conditions, n.hasTag(row))
 	}
 	return conditions
 }
@@ -270,6 +270,7 @@ func (m *mappingText) way(from, to *Node) (w way) {
 		w.conditions = append(w.conditions, n.linked(row)...)
 		if n.tag != "" {
 			w.polymorphic = true
+			w.others = append(w.others, n.otherTags...)
 			w.others = append(w.others, without(distinct(n.seen.latest, n.tag), []string{n.tagged})...)
 		}
 		if n.deleted != "" {

@@ -16,7 +16,8 @@ const None = "none"
 
 // Options overrule guesses. The keys of the maps are tables, with or without their schemas; "" is the table of the workflow.
 type Options struct {
-	// Status and Time have a column. Amount has a column, a sum such as a+b, or a product such as a*b.
+	// Status and Time have a column. Amount has a column, a sum such as a+b, or a product such as a*b. In Status and Amount, a column
+	// may be a member of a document, such as data.status.
 	Status, Time, Amount map[string]string
 	// Counts has the states in which a child's row counts for its parent, with commas between them.
 	Counts map[string]string
@@ -48,12 +49,18 @@ func (p *Plan) choose(root *schema.Table, o Options) error {
 		for name, value := range values {
 			t, err := p.named(root, cmp.Or(name, root.String()))
 			if err == nil {
+				value, err = p.chooseMembers(t, flag, value)
+			}
+			if err == nil {
 				p.chosen[flag][t], err = value, p.checkChoice(root, flag, t, value)
 			}
 			if err != nil {
 				mistakes = append(mistakes, flag+": "+err.Error())
 			}
 		}
+	}
+	if p.err != nil {
+		return p.err
 	}
 	if len(mistakes) > 0 {
 		return OptionError{errors.New(slices.Min(mistakes))}
@@ -102,6 +109,8 @@ func (p *Plan) checkChosen() error {
 			problem := ""
 			switch value, ok := p.chosen[flag][t]; {
 			case !ok || value == None:
+			case n == nil && p.unreachable[t] != "":
+				problem = fmt.Sprintf("%s cannot be guarded: %s", t.Name, p.unreachable[t])
 			case n == nil && flag == flagChild:
 				problem = fmt.Sprintf("no key of %s leads to a table of the workflow: %s", t.Name, p.howToLink(t))
 			case n == nil:

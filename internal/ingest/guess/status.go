@@ -59,8 +59,7 @@ func statusScore(t *schema.Table, c schema.Column) int {
 	if !isNamed || isAbout || !slices.Contains([]schema.Kind{schema.Text, schema.Integer, schema.UUID}, c.Kind) {
 		return 0
 	}
-	besideCity := slices.ContainsFunc(t.Columns, func(o schema.Column) bool { return plain(o.Name) == strings.Replace(name, "state", "city", 1) })
-	if besideCity && strings.Contains(name, "state") {
+	if isPostal(t, c) {
 		return 0
 	}
 	score := 100 - 10*len(besides(name, statusWords, keyWords, words(t.Name)))
@@ -134,12 +133,14 @@ func labelOf(t *schema.Table, key string) string {
 
 // findJournal takes a table of transitions for the state of a node that has no status column.
 func (p *Plan) findJournal(n *Node) {
-	if _, isChosen := p.chosen[flagStatus][n.Table]; isChosen || len(n.axes) > 0 && n.axes[0].score > 0 {
+	hasColumn := slices.ContainsFunc(n.axes, func(a *axis) bool { return a.score > 0 && !isMember(a.column) })
+	if _, isChosen := p.chosen[flagStatus][n.Table]; isChosen || hasColumn {
 		return
 	}
 	for _, h := range n.histories {
 		for _, r := range h.readings {
 			isUsable := h.node != nil && h.node.tag == "" && len(h.order) > 0
+			isUsable = isUsable && h.node.unsent(h.Table, n.Table) == ""
 			if !isUsable || !statusWords.in(r.to) || len(without(n.Table.Key, h.targets)) > 0 {
 				continue
 			}
@@ -167,6 +168,9 @@ func (n *Node) checkAxes() error {
 	const advice = "name a table whose rows go through states, such as orders or jobs"
 	if named := columnNames(t, func(c schema.Column) bool { return statusScore(t, c) > 0 }); len(named) > 0 {
 		return fmt.Errorf("%s has no status with at most %d values: if %s is one, name it with %s; otherwise %s", t, maxStates, wording.List(named, "or"), flagStatus, advice)
+	}
+	if documents := columnNames(t, isDocument); len(documents) > 0 {
+		return fmt.Errorf("%s has no status column: if the status lies in JSON, name its key, as in %s %s.KEY; otherwise %s", t, flagStatus, documents[0], advice)
 	}
 	return fmt.Errorf("%s has no status column, no timestamp or boolean that gets set, and no table of transitions: %s", t, advice)
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/spexio/spex/internal/ingest/schema"
 )
 
 // list writes texts for YAML, sorted and with a comment. It returns "" for nil.
@@ -44,8 +46,17 @@ var (
 	needsQuotes = regexp.MustCompile(`^[^A-Za-z(]|: | #|[: ]$|^(?i:null|false|yes|no|on|off)$`)
 )
 
-// field selects a member, in the language of mappings and in that of rules.
+// field selects a member, in the language of mappings and in that of rules. In a row of a mapping, the member of a document is null
+// if a key is missing.
 func field(of, name string) string {
+	if column, keys := schema.Member(name); len(keys) > 0 && strings.HasPrefix(of, "e.") {
+		value := field(of, column)
+		for _, key := range keys {
+			selection := field("", key)
+			value += selection[:1] + "?" + selection[1:]
+		}
+		return value + ".orValue(null)"
+	}
 	if identifier.MatchString(name) && !reserved.has(name) {
 		return of + "." + name
 	}

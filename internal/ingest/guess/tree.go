@@ -16,8 +16,7 @@ var (
 	// A key with one of pointerWords names a row that is of interest, and not one to which its own row belongs.
 	pointerWords = vocabularyOf("last latest first current active default previous next original")
 	// In a young database, each customer has one order, so the rows cannot show that such a table has a life of its own.
-	lastingWords = vocabularyOf("user customer account cart")
-	remarkWords  = vocabularyOf("note comment attachment tag")
+	lastingWords = vocabularyOf("user customer account")
 	moneyWords   = vocabularyOf("payment refund charge capture transaction payout repayment deposit")
 	// bookkeepingWords name the columns that any table may have.
 	bookkeepingWords = vocabularyOf("id created updated modified inserted last position sort version")
@@ -118,7 +117,13 @@ func (p *Plan) childrenToTry(parent *Node) (found []*Node) {
 		if p.nodeOf(t) != nil {
 			continue
 		}
-		if n := p.follow(t, parent, p.links(t, parent)); n != nil {
+		links := p.links(t, parent)
+		sent := where(links, func(l link) bool { return l.unsent(t, parent.Table) == "" })
+		n := p.follow(t, parent, sent)
+		if n == nil {
+			n = p.follow(t, parent, where(links, func(l link) bool { return l.unsent(t, parent.Table) != "" }))
+		}
+		if n != nil {
 			found = append(found, n)
 		}
 	}
@@ -136,7 +141,17 @@ func (p *Plan) childrenToTry(parent *Node) (found []*Node) {
 // reach returns the table to which a key of a node leads, if each of its rows belongs to one row of the node.
 func (p *Plan) reach(from *Node, k reference) *Node {
 	_, forced := p.chosen[flagChild][k.to]
-	if p.nodeOf(k.to) != nil || !forced && !isPromising(k.to) {
+	if p.nodeOf(k.to) != nil {
+		return nil
+	}
+	if why := p.aside(k.to); why != "" && !forced {
+		p.leaveOut(k.to, why)
+		return nil
+	}
+	if !lastingWords.ends(k.to.Name) {
+		p.open(k.to)
+	}
+	if !forced && !isPromising(k.to) {
 		return nil
 	}
 	referring := where(from.rows, func(row schema.Row) bool { return k.leads(row) != "" })
@@ -159,7 +174,11 @@ func (p *Plan) consider(n *Node) {
 	_, forced := p.chosen[flagChild][n.Table]
 	why := p.obstacle(n.Table)
 	if why == "" && !forced {
-		why = p.objection(n)
+		why = cmp.Or(p.aside(n.Table), p.objection(n))
+	}
+	if column := n.unsent(n.Table, n.Parent.Table); why == "" && column != "" {
+		why = "its link needs the generated column " + column + ", which PostgreSQL does not send"
+		p.unreachable[n.Table] = why
 	}
 	if why != "" {
 		p.leaveOut(n.Table, why)
@@ -176,6 +195,7 @@ func (p *Plan) consider(n *Node) {
 		n.passage = false
 	}
 	mayCount := n.Parent.Parent == nil && len(n.rows) > 0 && len(n.Table.Key) == 1
+	mayCount = mayCount && n.isWorthCounting()
 	hasValues := isPromising(n.Table) || len(n.rows) > 0 && len(n.numbers) > 0
 	if !forced && !mayCount && !hasValues {
 		p.leaveOut(n.Table, bare)
@@ -208,7 +228,6 @@ func (p *Plan) obstacle(t *schema.Table) string {
 // objection says why a table should not be in the mapping.
 func (p *Plan) objection(n *Node) string {
 	parent := n.Parent.Table
-	hasAmount := slices.ContainsFunc(n.Table.Columns, isAmount)
 	// A log in which most entries have an amount is a ledger, unless they are copies of its parent's rows.
 	isFilled := func(c schema.Column) bool {
 		return isAmount(c) && 2*len(where(n.rows, n.markOf(c.Name).isSet)) >= len(n.rows)
@@ -220,8 +239,6 @@ func (p *Plan) objection(n *Node) string {
 		return "it refers to " + parent.Name + ", and does not belong to it"
 	case isLog(n.Table, parent) && !isLedger:
 		return "it is a log"
-	case remarkWords.ends(n.Table.Name) && !hasAmount:
-		return bare
 	case isSeldomUsed:
 		return n.noRows()
 	case n.hops() > maxHops:
@@ -252,6 +269,9 @@ func (n *Node) prefers(other *Node, l link) bool {
 	isCircle := other == n || other.isBelow(n)
 	isOptional := len(n.rows) < many && !n.Table.Column(l.columns[len(l.columns)-1]).NotNull
 	if n.passage || isCircle || isOptional {
+		return false
+	}
+	if l.unsent(n.Table, other.Table) != "" {
 		return false
 	}
 	parents := groupedBy(other.rows, l.targets)

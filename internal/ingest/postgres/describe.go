@@ -50,6 +50,7 @@ const columnsOfSQL = `array(select attname from unnest(%s) with ordinality u(num
 var describeSQL = `
 select n.nspname as schema, c.relname as name,
   array(select json_build_object('name', attname, 'type', format_type(b.oid, -1), 'notnull', attnotnull, 'generated', attgenerated <> '',
+      'unsent', attgenerated = 'v' or attgenerated = 's' and current_setting('server_version_num')::int < 180000,
       'default', (select pg_get_expr(adbin, 0) from pg_attrdef where adrelid = c.oid and adnum = attnum and attgenerated = ''),
       'labels', array(select enumlabel from pg_enum where enumtypid = b.oid order by enumsortorder),
       'kind', case when b.typcategory in ('S', 'E') then 'text' when b.typname in ('int2', 'int4', 'int8') then 'integer'
@@ -63,7 +64,9 @@ select n.nspname as schema, c.relname as name,
     from pg_constraint join pg_class d on d.oid = confrelid join pg_namespace m on m.oid = d.relnamespace
     where conrelid = c.oid and contype = 'f' and not d.relispartition order by conkey, conname) as foreignkeys,
   array(select attname from pg_index join pg_attribute on attrelid = indrelid and attnum = indkey[0]
-    where indrelid = c.oid and indisvalid and indpred is null) as indexed
+    where indrelid = c.oid and indisvalid and indpred is null) as indexed,
+  array(select json_build_array(a.attname, b.attname) from pg_index join pg_attribute a on a.attrelid = indrelid and a.attnum = indkey[0]
+    join pg_attribute b on b.attrelid = indrelid and b.attnum = indkey[1] where indrelid = c.oid and indisvalid and indpred is null) as paired
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
 where c.relkind in ('r', 'p') and not c.relispartition and (n.nspname = $1 or n.oid in (
   select unnest(array[a.relnamespace, b.relnamespace]) from pg_constraint join pg_class a on a.oid = conrelid join pg_class b on b.oid = confrelid

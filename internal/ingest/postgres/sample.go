@@ -17,10 +17,10 @@ const (
 	samplePages = 200
 	// smallPages is the size up to which a table is searched without an index.
 	smallPages = 8192
-	// maxValue bounds the characters of a value that is only read.
-	maxValue = 1000
+	// maxValue bounds the characters of a value that is only read, and maxDocument those in a long pick.
+	maxValue, maxDocument = 1000, 32_000
 
-	codeCanceled = "57014"
+	codeCanceled, codeNoCharacter = "57014", "22P05"
 )
 
 // A sampler takes the rows of some picks in a transaction that has the savepoint unlocked. Its work does not grow with the tables.
@@ -70,6 +70,8 @@ func (s *sampler) pick(ctx context.Context, p schema.Pick, followed []string, li
 		why = "the role may not read all of its rows"
 	case code == codeCanceled && ctx.Err() == nil:
 		why = "the search for its rows took more than 10 seconds"
+	case code == codeNoCharacter:
+		why = "a value has a character that the database cannot convert"
 	case err != nil:
 		return err
 	case why == "" && s.Partial[p.From] != "":
@@ -97,8 +99,14 @@ func (s *sampler) find(ctx context.Context, p schema.Pick, followed []string, li
 	var names, values []string
 	for _, c := range p.Table.Columns {
 		whole := slices.Contains(followed, c.Name) || slices.Contains(p.Table.Key, c.Name)
+		length := maxValue
+		if whole {
+			length = 0
+		} else if p.Long {
+			length = maxDocument
+		}
 		if whole || slices.Contains(p.Read, c.Name) {
-			names, values = append(names, c.Name), append(values, printedSQL("t."+identifier(c.Name), whole))
+			names, values = append(names, c.Name), append(values, printedSQL(valueSQL(p.Table, c.Name), length))
 		}
 	}
 	shape, err := s.shapeOf(ctx, p.Table, names)
@@ -107,13 +115,19 @@ func (s *sampler) find(ctx context.Context, p schema.Pick, followed []string, li
 	}
 	rows := fmt.Sprintf("select t.tableoid::int8 as part, t.ctid::text as place, array[%s]::text[] as texts from %s t", strings.Join(values, ", "), name)
 	var args []any
+	isIndexed := func(c string) bool {
+		return slices.Contains(p.Table.Indexed, c) || slices.Contains(p.Table.Paired, [2]string{p.Tag, c})
+	}
 	switch {
 	case p.From == nil:
 		rows = spread(rows, p.Table.PrimaryKey(), size.Pages, limit)
-	case size.Pages > smallPages && !slices.ContainsFunc(p.Columns, func(c string) bool { return slices.Contains(p.Table.Indexed, c) }):
+	case size.Pages > smallPages && !slices.ContainsFunc(p.Columns, isIndexed):
 		return "it is large, and has no index on " + strings.Join(p.Columns, ", "), nil
 	default:
 		condition, keys := s.following(p, limit)
+		if p.Tag != "" {
+			condition += " and t." + identifier(p.Tag) + " = " + literal(p.Tagged)
+		}
 		rows, args = fmt.Sprintf("%s where %s limit %d", rows, condition, maxPicked+1), []any{keys}
 	}
 	found, err := query[struct {
@@ -146,11 +160,24 @@ func (s *sampler) find(ctx context.Context, p schema.Pick, followed []string, li
 	return "", err
 }
 
-// printedSQL selects a column as the stream has it, in base64. A cast to text would differ for several types.
-func printedSQL(column string, whole bool) string {
+// valueSQL selects a column of a table that is called t, or the text of a member.
+func valueSQL(t *schema.Table, name string) string {
+	column, keys := schema.Member(name)
+	if len(keys) == 0 || t.Column(column) == nil {
+		return "t." + identifier(name)
+	}
+	for i, key := range keys {
+		keys[i] = literal(key)
+	}
+	return fmt.Sprintf("(t.%s #>> array[%s])", identifier(column), strings.Join(keys, ", "))
+}
+
+// printedSQL selects a column as the stream has it, in base64, and cut to a length unless that is 0. A cast to text would differ for
+// several types.
+func printedSQL(column string, length int) string {
 	text := "format('%s', " + column + ")"
-	if !whole {
-		text = fmt.Sprintf("left(%s, %d)", text, maxValue)
+	if length > 0 {
+		text = fmt.Sprintf("left(%s, %d)", text, length)
 	}
 	return fmt.Sprintf("case num_nulls(%s) when 0 then encode(convert_to(%s, getdatabaseencoding()), 'base64') end", column, text)
 }
@@ -162,7 +189,11 @@ func (s *sampler) shapeOf(ctx context.Context, of *schema.Table, columns []strin
 		return nil, err
 	}
 	t := &table{Schema: of.Schema, Name: of.Name}
-	described, err := s.tx.conn.Prepare(ctx, "", "select "+strings.Join(quotedAll(columns), ", ")+" from "+t.quoted(), nil)
+	var values []string
+	for _, name := range columns {
+		values = append(values, valueSQL(of, name))
+	}
+	described, err := s.tx.conn.Prepare(ctx, "", "select "+strings.Join(values, ", ")+" from "+t.quoted()+" t", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,8 @@ type Table struct {
 	ForeignKeys   []ForeignKey
 	// Indexed has the first column of each index that can find any row.
 	Indexed []string
+	// Paired has the first two columns of those that have several.
+	Paired [][2]string
 }
 
 // String returns SCHEMA.TABLE, without quotes.
@@ -46,6 +48,8 @@ type Column struct {
 	// Type is the name of its type in SQL.
 	Type               string
 	NotNull, Generated bool
+	// Unsent is set if it is generated, and the database leaves it out of the changes that it sends.
+	Unsent bool
 	// Default is an expression of SQL, or empty.
 	Default string
 	// Labels has the values of an enum.
@@ -79,10 +83,14 @@ type ForeignKey struct {
 type Pick struct {
 	Table, From      *Table
 	Columns, Targets []string
+	// Tag, unless it is empty, is a column that must have the whole number Tagged.
+	Tag, Tagged string
 	// Given, unless it is nil, stands for the rows of From.
 	Given []Row
 	// Read has the columns whose values are wanted, besides those that later picks follow.
 	Read []string
+	// Long is set if whole documents are wanted. Otherwise a source may cut the values of Read short.
+	Long bool
 }
 
 // A Row has the values of its columns as texts. Those that are null are absent.

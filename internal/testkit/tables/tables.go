@@ -94,8 +94,13 @@ func (db *Database) Sample(pick schema.Pick) (schema.Sample, error) {
 		leadsTo := func(parent schema.Row) bool {
 			return slices.EqualFunc(pick.Columns, pick.Targets, func(column, target string) bool { return row[column] != "" && row[column] == parent[target] })
 		}
+		if row[pick.Tag] != pick.Tagged {
+			continue
+		}
 		if pick.From == nil || slices.ContainsFunc(pick.Given, leadsTo) {
-			found = append(found, maps.Clone(row))
+			row = maps.Clone(row)
+			pick.Table.Unfold(row)
+			found = append(found, row)
 		}
 	}
 	return schema.Sample{Rows: map[*schema.Table][]schema.Row{pick.Table: found}}, nil
@@ -107,12 +112,17 @@ func (db *Database) Watch(transactions string) schema.Watch {
 	w := schema.Watch{Sample: schema.Sample{Rows: map[*schema.Table][]schema.Row{}}}
 	for t, rows := range db.rows {
 		w.Rows[t] = slices.Clone(rows)
+		for _, row := range rows {
+			t.Unfold(row)
+		}
 	}
 	for line := range strings.Lines(transactions) {
 		var commit []schema.Change
 		for statement := range strings.SplitSeq(line, ";") {
 			if words := strings.Fields(statement); len(words) > 0 {
-				commit = append(commit, db.apply(words[0], words[1:]))
+				c := db.apply(words[0], words[1:])
+				c.Table.Unfold(c.After)
+				commit = append(commit, c)
 			}
 		}
 		if commit != nil {

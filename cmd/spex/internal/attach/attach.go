@@ -49,14 +49,17 @@ Otherwise the command reads a sample of the rows, and watches their changes for 
 a change that is neither seen nor in a history table will count as a deviation.
 
 The command writes DIR/mapping.yaml and DIR/specs/*.yaml, and prints what is guarded, what is
-not, and the next two commands. DIR/report.txt has every rule and every reason.
+not, and the next two commands. DIR/report.txt has every rule and every reason. If tables were
+prepared that no rule needs, DIR/trim.sql takes that back; 'spex ingest' works with or without it.
 
 Names suggest what to try, and the rows decide:
 
   status    the columns that change among few values; without such a column, the timestamps
             and booleans that get set, or a table of transitions
   child     a table whose values lead to the sample: by a foreign key, a name such as order_id,
-            a type with an id, or a link table, up to three tables away
+            a type or a Django content type with an id, or a link table, up to three tables
+            away; not carts, addresses, notes, or rows without a state or an amount, unless
+            their number goes with the state or with a column of their parent
   amount    up to 12 numbers of each table are compared; --amount names the chief one
   counts    the state in which most rows of a child end, and the states after it
   time      the time of the commit
@@ -64,6 +67,9 @@ Names suggest what to try, and the rows decide:
 
 The options overrule these guesses, and may be repeated. Without "TABLE=" they are about the
 table of the argument. The value none says that a table has no such column or history.
+
+A status or an amount may lie in a column with JSON, up to three keys deep. It is guessed if
+the table has none in a column of its own. Name it as in --status data.status.
 
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
 A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch
@@ -140,7 +146,17 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if err := dir.WriteAll(drafted.Mapping(), drafted.Specs); err != nil {
 		return err
 	}
+	notes := plan.Warnings()
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	if note, err := writeTrim(asking, a, w, dir, drafted.Mapping()); err != nil { // the other files are of use without it
+		a.Warnf("cannot write %s for the tables that no rule needs: %v", dir.Trim(), err)
+	} else if note != "" {
+		notes = append(notes, note)
+	}
 	summary := (&result{Result: drafted, watch: w, dir: dir}).summary()
+	summary.warnings = append(summary.warnings, notes...)
+	summary.Notes = append(summary.Notes, notes...)
 	if err := dir.Write(dir.Report(), summary.report()); err != nil {
 		return err
 	}
