@@ -56,9 +56,14 @@ func TestAttachToHabitsOfSchemas(t *testing.T) {
 			t.Errorf("FULL has %q, and the publication %q", got[0], got[1])
 		}
 	}
-	const attach, psql = "spex attach rent_lease --out out --status doc.status --for 1h", `psql "$DATABASE_URL" -v ON_ERROR_STOP=1 -f `
+	const psql = `psql "$DATABASE_URL" -v ON_ERROR_STOP=1 -f `
 	d.sql("%s", leasesSQL)
 	d.sql("call lease(20, 2)")
+	attach := "spex attach rent_lease --out out --status doc.status --for 1h"
+	sendsStored := d.sql("select current_setting('server_version_num')::int / 10000 >= 18")[0][0] == "t"
+	if sendsStored {
+		attach += " --without deposits"
+	}
 	run(attach, "not ready")
 	run(psql+"out/prepare.sql", "DO")
 	prepared("fees fines rent_lease stickers stickers_0", "fees fines rent_lease stickers")
@@ -68,7 +73,7 @@ func TestAttachToHabitsOfSchemas(t *testing.T) {
 	d.sql("call lease(60, 2)")
 	d.endWatch(watch, "fines")
 	expectParts(t, watch.output(), "doc->status", "Run out/trim.sql: it takes back what no rule needs of fines, stickers.")
-	if d.sql("select current_setting('server_version_num')::int < 180000")[0][0] == "t" {
+	if !sendsStored {
 		expectParts(t, watch.output(), "deposits cannot be guarded: its link needs the generated column rent_lease.code")
 	}
 	if !strings.HasSuffix(watch.output(), "  spex ingest out/mapping.yaml\n") {
@@ -101,8 +106,41 @@ func TestAttachToHabitsOfSchemas(t *testing.T) {
 
 	run(attach, "not ready", "lacks public.fines, public.stickers")
 	run(psql+"out/prepare.sql", "DO")
-	run(psql + "out/trim.sql")
 	_, undo, _ := strings.Cut(run("spex ingest drop-slot out/mapping.yaml"), "\nDO ")
 	d.sql("DO %s", undo)
 	prepared("", "")
+}
+
+// A table that stays in the mapping gives up only its old rows, even under a running ingest.
+func TestAttachTakesBackOldRowsThatAreNotRead(t *testing.T) {
+	t.Parallel()
+	d := startDatabase(t)
+	run := func(line string) string {
+		j := d.shell(line)
+		<-j.done
+		return j.output()
+	}
+	d.sql("create table jobs (id int primary key, status text not null, cost int not null); insert into jobs values (1, 'new', 3), (2, 'new', 4)")
+	run("spex attach jobs --out out")
+	run(`psql "$DATABASE_URL" -f out/prepare.sql`)
+	if out := run("spex attach jobs --out out --for 1ms"); strings.Contains(out, "trim.sql") {
+		t.Errorf("the mapping reads old rows:\n%s", out)
+	}
+	expectParts(t, run("spex attach jobs --out out --for 1ms --amount none"), "trim.sql")
+	run("spex spec apply out/specs/*.yaml")
+	ingest := d.shell("spex ingest out/mapping.yaml")
+	d.await("ingest to follow", func() bool { return strings.Contains(ingest.output(), "following changes") })
+	d.sql("update jobs set cost = 5")
+	expectParts(t, run(`psql "$DATABASE_URL" -f out/trim.sql`), "DO")
+	d.sql("update jobs set cost = 6; update jobs set status = 'odd' where id = 2")
+	d.awaitSlot()
+	ingest.end(syscall.SIGTERM)
+	again := d.shell("spex ingest out/mapping.yaml")
+	d.await("ingest to follow again", func() bool { return strings.Contains(again.output(), "following changes") })
+	_, flagged := d.histories()
+	identity := d.sql("select relreplident from pg_class where relname = 'jobs'")[0][0]
+	log := ingest.output() + again.output() + run("spex deviations")
+	if identity != "d" || len(flagged) != 1 || strings.Contains(log, "gap") {
+		t.Errorf("the identity is %s, and %v are flagged:\n%s", identity, flagged, log)
+	}
 }

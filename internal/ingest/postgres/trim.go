@@ -54,6 +54,7 @@ func (s *reader) Trim(ctx context.Context) (trim Trim, err error) {
 	noted := fmt.Sprintf("SELECT FROM pg_publication WHERE pubname = %s AND obj_description(oid, 'pg_publication') <> %s", printedText(s.Publication), printedText(p.Note))
 	changes.refuseIf(noted, "This SQL has run already, or the database was prepared again since it was written.")
 	var restored []formerIdentity
+	var kept []string
 	for _, member := range members {
 		t, err := findTable(ctx, d, member.Schema+"."+member.Name, s.Publication)
 		if err != nil {
@@ -73,6 +74,11 @@ func (s *reader) Trim(ctx context.Context) (trim Trim, err error) {
 		}
 		trim.Tables = append(trim.Tables, t.Name)
 		restored = append(restored, formers...)
+		for _, p := range t.parts {
+			if p.Full && !known.has(p) {
+				kept = append(kept, fmt.Sprintf("%s.%s keeps REPLICA IDENTITY FULL: Spex has no note of another one.", p.Schema, p.Name))
+			}
+		}
 		known.identities = slices.DeleteFunc(known.identities, t.has)
 	}
 	if len(trim.Tables) == 0 {
@@ -86,7 +92,7 @@ func (s *reader) Trim(ctx context.Context) (trim Trim, err error) {
 		"If spex ingest still runs with an earlier mapping, restart it with the new one first.",
 		"It is one statement: after an error nothing has changed. If it gives up on a lock, run it again.",
 		"Afterwards, 'spex ingest drop-slot' prints the SQL that undoes the rest.")
-	trim.SQL = strings.Join(append(lines, changes.lines()...), "\n")
+	trim.SQL = strings.Join(slices.Concat(lines, changes.lines(), commented(kept...)), "\n")
 	return trim, nil
 }
 
