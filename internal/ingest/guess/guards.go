@@ -395,7 +395,7 @@ func (gs *Guards) Unmapped() []LeftOut {
 
 // Unguarded returns the columns of a node that look like a state or an amount, and that are in no state and in no comparison.
 func (gs *Guards) Unguarded(n *Node) []string {
-	return columnNames(n.Table, func(c schema.Column) bool {
+	columns := columnNames(n.Table, func(c schema.Column) bool {
 		isRead := func(g *Guard) bool {
 			isFlag := func(d *datum) bool {
 				return d.of == n && d.kind != typesv1.DataType_DATA_TYPE_NUMBER && slices.Contains(d.columns, c.Name)
@@ -408,4 +408,5 @@ func (gs *Guards) Unguarded(n *Node) []string {
 		isHidden := totalWords.in(c.Name) && (c.Generated || c.Kind == schema.JSON && len(n.numbers) == 0)
 		return isHidden || isPromisingColumn(n.Table, c)
 	})
+	return append(columns, gs.unread[n.Table]...)
 }
