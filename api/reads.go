@@ -120,11 +120,11 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 	for {
 		step, ok := v.Step(next)
 		if !ok {
-			return resp, nil
+			break
 		}
 		if len(resp.Steps) >= int(req.GetPageSize()) {
 			resp.NextPageToken = tokens.Seal(v.Incarnation, next)
-			return resp, nil
+			break
 		}
 		resp.Steps = append(resp.Steps, Step(step))
 		if req.GetNewestFirst() {
@@ -133,6 +133,8 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 			next++
 		}
 	}
+	addFolds(v, resp.Steps)
+	return resp, nil
 }
 
 // BadPageToken returns the error for a page token that the call did not return.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/impact"
@@ -120,11 +121,25 @@ func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
 	story := impact.Story{Meta: v.Meta, Involved: v.involved, Steps: make([]impact.Step, len(order))}
 	story.Retention = int64(v.spec.definition.GetPruneTimeout().AsDuration())
+	story.Rules = v.spec.ruleSet
 	for i, seq := range order {
 		st := v.history.at(seq)
 		story.Steps[i] = impact.Step{
 			Transition: *st.t, Seq: seq, Happened: st.when(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.rare.GetCauses(),
+			Inferred: st.kind == stepInferred, Adopted: st.kind == stepAdopted,
 		}
 	}
 	return story
+}
+
+// RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
+// step with an action since the instance began.
+func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
+	if v.spec.ruleSet.Encoding() == nil {
+		return impact.Story{}, nil
+	}
+	isCut := v.Adopted || v.FirstKept > 1 || len(v.eras) > 0 // an earlier version may have had other actions
+	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
+	unrecorded := v.rows.Unrecorded()
+	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }
 }

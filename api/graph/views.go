@@ -141,15 +141,23 @@ func WithoutUnusedStays(model *spexv1.GetModelResponse, def *typesv1.Specificati
 	return out
 }
 
-// Way returns the steps of an instance in the form of a model and its deviations.
+// Way returns the steps of an instance in the form of a model and its deviations. Of a transaction with a fold, it has only the
+// changes of state.
 func Way(history *spexv1.GetHistoryResponse) (*spexv1.GetModelResponse, []*spexv1.DeviationInfo) {
 	version := history.GetInstance().GetSpecVersion()
 	model := &spexv1.GetModelResponse{Info: &spexv1.ModelInfo{Spec: history.GetInstance().GetSpec(), SpecVersion: version}}
 	var deviations []*spexv1.DeviationInfo
 	type key struct{ from, action, to, conformance string }
 	counts := map[key]*uint64{}
+	folded := map[uint64]bool{}
+	for _, step := range history.GetSteps() {
+		for _, seq := range step.GetFold().GetSeqs() {
+			folded[seq] = true
+		}
+	}
 	for _, step := range slices.Backward(history.GetSteps()) {
-		if step.GetKind() == typesv1.StepKind_STEP_KIND_SET_ASIDE {
+		bringsRows := folded[step.GetSeq()] && step.GetFromState() == step.GetState()
+		if step.GetKind() == typesv1.StepKind_STEP_KIND_SET_ASIDE || bringsRows {
 			continue
 		}
 		k := key{step.GetFromState(), step.GetAction(), step.GetState(), step.GetConformance()}

@@ -3,7 +3,7 @@
 import { h, name } from './dom.js';
 import { api, settings } from './api.js';
 import { ago, count, number } from './format.js';
-import { dataOf, historyOf, shownSteps } from './history.js';
+import { dataOf, historyOf, linesOf, shownSteps } from './history.js';
 import { instanceLink, link, sentence } from './parts.js';
 
 const examplesAtOnce = 20, stepsAround = 6;
@@ -63,12 +63,13 @@ export function exampleOf(d, example, diagnosis, { path, query }) {
   const section = (...content) => h('section.example', { 'data-key': 'example' }, content);
   if (example.problem) return section(h('h2', null, 'Example'), h('p.quiet', null, 'It cannot be shown now. ', name(sentence(example.problem))));
   const { affected, history, place, total, older } = example;
-  const label = ['timeout', 'rule_overdue'].includes(d.kind) ? 'the time ran from here' : 'offending step';
+  const folds = history.steps.some(s => s.fold);
+  const label = ['timeout', 'rule_overdue'].includes(d.kind) ? 'the time ran from here' : folds ? 'offending transaction' : 'offending step';
   const marked = new Map(affected.seqs.map(seq => [seq, label]));
   const race = diagnosis.races_are_common ? null : affected.race;
   if (race && !marked.has(race.seq)) marked.set(race.seq, 'likely race');
-  const steps = shownSteps(history.steps), at = steps.findIndex(s => s.seq === affected.step?.seq);
-  const shown = at >= 0 ? steps.slice(Math.max(0, at - stepsAround), at + stepsAround + 1) : affected.step ? [affected.step] : steps.slice(-stepsAround);
+  const lines = linesOf(shownSteps(history.steps)), at = lines.findIndex(l => l.steps.some(s => s.seq === affected.step?.seq));
+  const shown = at >= 0 ? lines.slice(Math.max(0, at - stepsAround), at + stepsAround + 1) : affected.step ? linesOf([affected.step]) : lines.slice(-stepsAround);
   const whole = instanceLink(affected.id, affected.step?.seq);
   const turn = (text, to, possible) => possible ? h('a', { href: link(path, { ...query, example: to }) }, text) : h('span', null, text);
   return section(
@@ -77,5 +78,5 @@ export function exampleOf(d, example, diagnosis, { path, query }) {
     h('p', null, h('a', { href: whole }, h('b', null, name(affected.id))), ', now in ', name(history.instance.state), ' · ', ago(affected.time), dataOf({ data: affected.meta })),
     race ? h('p.why.race', null, name(race.text)) : null,
     historyOf(history.instance, shown, marked),
-    shown.length < steps.length ? h('p', null, h('a', { href: whole }, `Show ${count(steps.length - shown.length, 'more step')}`)) : null);
+    shown.length < lines.length ? h('p', null, h('a', { href: whole }, `Show ${count(lines.length - shown.length, folds ? 'more transaction' : 'more step')}`)) : null);
 }

@@ -40,14 +40,14 @@ const actionOf = s => s.kind === 'STEP_KIND_ADOPTED' ? 'adopted' : actionName(s.
 
 const kindNote = s => kindNotes[s.kind] && s.action !== '__unknown__' ? h('span.quiet', null, ` (${kindNotes[s.kind]})`) : null;
 
-const arrival = s => s.late ? h('span.tag', { title: `Spex received it at ${moment(s.time)}, after a step that happened later` }, 'arrived late') : null;
+const arrival = s => s.late && !s.part_of?.in_order ? h('span.tag', { title: `Spex received it at ${moment(s.time)}, after a step that happened later` }, 'arrived late') : null;
 
 const toldTwice = s => s.told_twice ? h('span.quiet', null, ' (told by a program and by a source)') : null;
 
 const broke = rules => rules?.length ? `, and broke ${rules.length === 1 ? 'rule' : 'rules'} ${rules.join(', ')}` : null;
 
 // revised says what a step was before a late step changed that.
-const revised = ({ revision: r }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, after a late step. At first it was ${r.conformance}`,
+const revised = ({ revision: r, part_of: fold }) => r ? h('div.why.withdrawn', null, h('b', null, 'Revised'), ` at ${moment(r.time)}, ${fold?.in_order ? 'with the rest of its transaction' : 'after a late step'}. At first it was ${r.conformance}`,
   r.transition ? [', as ', step(r.transition)] : null, broke(r.broken_rules), '.') : null;
 
 export const isSetAside = s => s.kind === 'STEP_KIND_SET_ASIDE';
@@ -59,22 +59,37 @@ export const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))
 // violatedBy returns the rules that a step broke, or whose deadline it opened in vain.
 export const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
 
-function line(spec, version, s, before, longest, label) {
-  const kind = styleOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
+// reasons shows what is wrong with a step. With repeats, an earlier step of its line has told why it is a consequence.
+function reasons(spec, version, s, repeats) {
+  const kind = styleOf(s), consequence = s.origin?.deviates;
   // The explanation of a step repeats those of its findings. If nothing else is left but that it was moved, there is no deviation to review.
   const why = s.findings.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim(), deviates = kind && (why && !why.startsWith('The step was moved') || !s.findings.length);
-  const consequence = s.origin?.deviates;
   const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
-  const look = violatedBy(s).length || s.timed_out ? 'violates' : kind;
+  return [
+    deviates && !(consequence && repeats) ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
+      kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
+    s.findings.map(f => finding(spec, version, f)), why && !deviates ? h('p.quiet', null, name(why)) : null,
+  ];
+}
+
+const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null;
+
+const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s);
+
+// line shows one step, or with fold the steps of a transaction.
+function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked) {
+  const s = steps[0], t = timeOf(s), wait = before ? t - timeOf(before) : 0, seqs = steps.map(s => Number(s.seq));
+  const looks = steps.map(lookOf), look = looks.includes('violates') ? 'violates' : looks.find(Boolean);
+  const label = steps.map(s => marked.get(s.seq)).find(label => label !== undefined), tag = label ? h('span.tag.marked', null, label) : null;
+  const what = fold
+    ? [name(fold.changes.join('; ')), arrival(steps.find(s => s.late) ?? s), tag]
+    : [h('b', null, name(actionOf(s))), s.action === s.state ? null : [arrowOf(s.action), name(s.state)], kindNote(s), toldTwice(s), arrival(s), tag, dataOf(s)];
   return h(`li${look ? '.' + look : ''}${label === undefined ? '' : '.here'}`, { id: `step-${s.seq}`, 'data-key': s.seq },
-    h('span.seq', { title: 'Steps are numbered as they arrive' }, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
+    h('span.seq', { title: 'Steps are numbered as they arrive' }, steps.length > 1 ? `${Math.min(...seqs)}–${Math.max(...seqs)}` : s.seq, steps.slice(1).map(s => h('span', { id: `step-${s.seq}` }))),
+    h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
-    h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [arrowOf(s.action), name(s.state)], kindNote(s), toldTwice(s), arrival(s),
-      label ? h('span.tag.marked', null, label) : null, dataOf(s), provenanceOf(s),
-      deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
-        kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
-      s.findings.map(f => finding(spec, version, f)), why && !deviates ? h('p.quiet', null, name(why)) : null, revised(s),
-      s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
+    h('div', null, what, provenanceOf(s),
+      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf)), fold?.in_order ? null : revised(s), timeout(s)])));
 }
 
 // withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
@@ -86,11 +101,22 @@ function withoutRows(s) {
 
 const placeOf = s => Number(s.place) || Number(s.seq); // an older server has no places
 
-// shownSteps returns the steps that have happened, in their order.
-export const shownSteps = stored => stored.filter(s => !isSetAside(s)).map(withoutRows).sort((a, b) => placeOf(a) - placeOf(b));
+// shownSteps returns the steps that have happened, in their order. A step has its transaction as part_of, if that has a fold, and
+// all its steps are there.
+export function shownSteps(stored) {
+  const steps = stored.filter(s => !isSetAside(s)).map(withoutRows).sort((a, b) => placeOf(a) - placeOf(b));
+  const bySeq = new Map(steps.map(s => [s.seq, s]));
+  for (const { fold } of steps) {
+    if (fold?.seqs.every(seq => bySeq.has(seq))) fold.seqs.forEach(seq => { bySeq.get(seq).part_of = fold; });
+  }
+  return steps;
+}
 
-// historyOf lists steps of an instance. marked has the label, or '', for the number of each step that is to stand out.
-export function historyOf(instance, steps, marked) {
-  const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
-  return h('ol.run', null, steps.map((s, n) => line(instance.spec, instance.spec_version, s, steps[n - 1], longest, marked.get(s.seq))));
+// linesOf returns the lines of a history: one for each transaction with a fold, unless single is set, and one for each other step.
+export const linesOf = (steps, single) => [...Map.groupBy(steps, s => !single && s.part_of || s).values()].map(steps => ({ steps, fold: single ? null : steps[0].part_of }));
+
+// historyOf lists lines of an instance. marked has the label, or '', for the number of each step that is to stand out.
+export function historyOf(instance, lines, marked) {
+  const firsts = lines.map(l => l.steps[0]), longest = Math.max(1, ...firsts.map((s, n) => n ? timeOf(s) - timeOf(firsts[n - 1]) : 0));
+  return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, firsts[n - 1], longest, marked)));
 }

@@ -5,7 +5,7 @@ import { api } from '../api.js';
 import { ago, count, duration, moment } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
-import { dataOf, finding, historyOf, isSetAside, shownSteps, timeOf, toRule, violatedBy } from '../history.js';
+import { dataOf, finding, historyOf, isSetAside, linesOf, shownSteps, timeOf, toRule, violatedBy } from '../history.js';
 import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
 import { lacksStep, missingText, orderUnknown, ruleMark, wordOf } from '../rules.js';
@@ -28,7 +28,8 @@ const expectation = (i, e) => h(e.overdue ? 'p.why' : 'p', null, 'Rule ', toRule
 export function view({ instance: i, steps: stored, held, lost, links, first_kept_seq: first, next_page_token: older }, { path, query }) {
   const steps = shownSteps(stored), ofRows = stored.flatMap(s => s.findings.filter(f => f.existing_rows)), rowsBreak = ofRows.some(f => wordOf(f) === 'broken');
   const odd = steps.find(s => s.conformance === i.conformance);
-  const way = [...Map.groupBy(steps, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
+  const moves = steps.filter(s => !s.part_of || s.from_state !== s.state);
+  const way = [...Map.groupBy(moves, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
     from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list.find(styleOf) || list[0]).replace('pending', ''),
     rules: [...new Set(list.flatMap(violatedBy))],
   }));
@@ -59,7 +60,8 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
     h('div.split', null, h('div', null,
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,
-      historyOf(i, steps, new Map([[query.step, '']])),
+      historyOf(i, linesOf(steps, query.single), new Map([[query.step, '']])),
+      steps.some(s => s.part_of) ? h('p', null, h('a', { href: link(path, { ...query, single: query.single ? '' : 1 }) }, query.single ? 'Show one line for each transaction' : 'Show the single steps')) : null,
       setAside(stored.filter(isSetAside))),
     h('aside', null, h('h2', null, 'Its path'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
     i.positions.length ? h('details.quiet.positions', { 'data-key': 'positions' }, h('summary', null, 'How far its sources are read'),

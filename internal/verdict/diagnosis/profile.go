@@ -6,6 +6,7 @@
 package diagnosis
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/leftout"
 	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/triage"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -55,14 +57,21 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 		}
 		before = at
 	}
+	encoding := story.Rules.Encoding()
 	if before >= 0 {
-		profile.StepBefore = story.Steps[before].Action
+		if encoding == nil { // with rows, the action before says only which table a program writes last
+			profile.StepBefore = story.Steps[before].Action
+		}
 		profile.ReleaseBefore = story.Steps[before].Stamp.Release().Name()
 	}
 	if at < 0 {
 		return profile
 	}
 	st := story.Steps[at]
+	if encoding != nil {
+		maps.Copy(profile.Meta, shortened(latestTexts(story.Steps[:at+1], encoding)))
+		profile.Meta[leftout.Key] += "," + anyChildColumn
+	}
 	profile.Action = st.Action
 	profile.Happened = st.Happened
 	profile.Data = shortened(st.Data.Map())
@@ -110,6 +119,27 @@ func (p Profiler) comparable(id string, story impact.Story) (at, before int) {
 		return at, leaves - 1
 	}
 	return at, pick(func(st impact.Step) bool { return st.To == d.GetTransition().GetFrom() })
+}
+
+// latestTexts returns the latest values of the text columns in steps that encode rows. Those of a child row are named like
+// payment.method. How far an instance has come is no cause, so statuses are left out.
+func latestTexts(steps []impact.Step, encoding rowsteps.Encoding) map[string]string {
+	texts := map[string]string{}
+	for _, st := range steps {
+		m := encoding[st.Action]
+		for column, value := range st.Data.All() {
+			_, isNumber := number(value)
+			_, _, isMark := rowsteps.Mark(column, value)
+			switch {
+			case isNumber, isMark, column == leftout.Key:
+			case m.Kind == rowsteps.Add:
+				texts[m.Name+"."+column] = value
+			case m.Kind == rowsteps.Row && column != rowsteps.StateField && !encoding.HasStatus(column):
+				texts[column] = value
+			}
+		}
+	}
+	return texts
 }
 
 // shortened returns fields with the beginnings of their values, so that a sample fits into a message.

@@ -43,8 +43,12 @@ func RaceAt(d *spexv1.DeviationInfo, story impact.Story, at int) *spexv1.Race {
 		}
 		bestDistance = distance
 		race = &spexv1.Race{Seq: other.Seq, Apart: durationpb.New(apart)}
+		ms := max((apart + time.Millisecond - 1).Milliseconds(), 1)
 		race.Text = fmt.Sprintf("Likely a race: step %d (%s) and step %d (%s) came within %d ms, from %s.",
-			first.Seq, first.Action, second.Seq, second.Action, max((apart+time.Millisecond-1).Milliseconds(), 1), from)
+			first.Seq, first.Action, second.Seq, second.Action, ms, from)
+		if story.Rules.Encoding() != nil {
+			race.Text = fmt.Sprintf("Likely a race: %s came within %d ms.", from, ms)
+		}
 	}
 	return race
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spexio/spex/internal/verdict/leftout"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -67,8 +68,12 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 // among returns the value of the attribute in data or metadata. A field that its sender has left out is not known to be absent.
 func (a attribute) among(fields map[string]string) (value string, known bool) {
 	value, present := fields[a.field]
-	return value, present || !leftout.Covers(fields[leftout.Key], a.field)
+	mayComeLater := strings.Contains(a.field, ".") && leftout.Covers(fields[leftout.Key], anyChildColumn)
+	return value, present || !mayComeLater && !leftout.Covers(fields[leftout.Key], a.field)
 }
+
+// anyChildColumn stands among the fields that are left out for the columns of the child rows that an instance does not have yet.
+const anyChildColumn = "*.*"
 
 // attributesOf returns the attributes of some profiles. Of two that explain the same, the earlier one says more.
 func attributesOf(profiles []*peerv1.Profile) []attribute {

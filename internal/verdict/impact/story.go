@@ -15,6 +15,8 @@ type Story struct {
 	Involved *statev1.Involvements
 	// Retention is how long the version of the instance keeps an instance that it may prune, in nanoseconds. 0 means for ever.
 	Retention int64
+	// Rules are those of the present version of the instance.
+	Rules *rules.Set
 }
 
 // Step is a step of a Story.
@@ -25,6 +27,8 @@ type Step struct {
 	Happened, Stored int64
 	Data             rules.Data
 	Stamp            provenance.Stamp
+	// Inferred is set if Spex found the action from the two states, and Adopted if it first saw the instance at this step.
+	Inferred, Adopted bool
 	// Causes has the steps that the step says it follows from.
 	Causes []uint64
 }

@@ -53,6 +53,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("Rule %s was not checked for the existing rows of %q: %s", name, id, r.whyUnchecked(f, form))
 	case f.Kind == Unchecked:
 		f.Explanation = fmt.Sprintf("Rule %s was not checked for %q: %s", name, id, r.whyUnchecked(f, form))
+	case s.Encoding().Has(f.Action):
+		f.Explanation = s.explainRows(r, f, id, name)
 	default:
 		f.Explanation = fmt.Sprintf("Step %d %q of %q breaks rule %s", f.Seq, f.Action, id, name)
 		if f.ExistingRows {

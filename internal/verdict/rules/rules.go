@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -39,6 +40,8 @@ type Set struct {
 	actions []string
 	// readers has the rules that read a field of their step, for each field whose previous value a rule reads.
 	readers map[string][]*rule
+	// encoding is nil unless the steps encode rows. It decides only words, and no result.
+	encoding rowsteps.Encoding
 }
 
 type rule struct {
@@ -63,6 +66,7 @@ type use struct {
 // New prepares the compiled rules of a specification, which may be nil.
 func New(s *typesv1.Specification) *Set {
 	set := &Set{byAction: map[string][]use{}, types: map[string]typesv1.DataType{}, timeouts: map[string]int64{}}
+	set.encoding = rowsteps.Of(lookup.Stays(s))
 	for _, f := range s.GetData() {
 		set.types[f.GetName()] = f.GetType()
 	}

@@ -596,7 +596,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -3179,7 +3179,9 @@ type Step struct {
 	TraceId     string          `protobuf:"bytes,1001,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	Transaction *v1.Transaction `protobuf:"bytes,1002,opt,name=transaction,proto3" json:"transaction,omitempty"`
 	// The link to the trace, in a history, if the cluster has the setting trace_url.
-	TraceUrl      string `protobuf:"bytes,1003,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	TraceUrl string `protobuf:"bytes,1003,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	// In a history: set for the last step of a transaction, if the steps encode rows as those of spex attach do.
+	Fold          *Fold `protobuf:"bytes,1200,opt,name=fold,proto3" json:"fold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3389,6 +3391,86 @@ func (x *Step) GetTraceUrl() string {
 	return ""
 }
 
+func (x *Step) GetFold() *Fold {
+	if x != nil {
+		return x.Fold
+	}
+	return nil
+}
+
+// Fold has the steps of one transaction as one entry for people. It is not stored.
+type Fold struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The steps, in the order in which they happened. Some may be on another page.
+	Seqs []uint64 `protobuf:"varint,1,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	// What the transaction changed, in words: the state, then columns, then child rows.
+	Changes []string `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	// The worst conformance of the steps.
+	Conformance string `protobuf:"bytes,3,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// No step of the transaction has changed places with a step outside it.
+	InOrder       bool `protobuf:"varint,4,opt,name=in_order,json=inOrder,proto3" json:"in_order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fold) Reset() {
+	*x = Fold{}
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fold) ProtoMessage() {}
+
+func (x *Fold) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fold.ProtoReflect.Descriptor instead.
+func (*Fold) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Fold) GetSeqs() []uint64 {
+	if x != nil {
+		return x.Seqs
+	}
+	return nil
+}
+
+func (x *Fold) GetChanges() []string {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *Fold) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Fold) GetInOrder() bool {
+	if x != nil {
+		return x.InOrder
+	}
+	return false
+}
+
 type GetInstanceResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Instance *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -3403,7 +3485,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3497,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3510,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -3475,7 +3557,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3569,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3582,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -3569,7 +3651,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3663,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3676,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -3679,7 +3761,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3773,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3786,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -3794,7 +3876,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3888,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3901,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -3857,7 +3939,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +3951,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +3964,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3955,7 +4037,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3967,7 +4049,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3980,7 +4062,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -4024,7 +4106,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4118,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4131,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -4098,7 +4180,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4110,7 +4192,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4123,7 +4205,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -4196,7 +4278,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4290,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4303,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -4291,7 +4373,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4385,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4398,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -4375,7 +4457,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4469,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4482,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4555,7 +4637,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4649,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4662,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -4615,7 +4697,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +4709,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +4722,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -4672,7 +4754,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4684,7 +4766,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4697,7 +4779,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -4754,7 +4836,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4848,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4861,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -4853,7 +4935,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +4947,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +4960,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -4926,7 +5008,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5020,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5033,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -4977,7 +5059,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4989,7 +5071,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5002,7 +5084,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -5021,7 +5103,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5115,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5128,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -5078,7 +5160,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +5172,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +5185,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -5187,7 +5269,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5199,7 +5281,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5212,7 +5294,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5243,7 +5325,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5337,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5350,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5321,7 +5403,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5333,7 +5415,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5346,7 +5428,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5411,7 +5493,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5505,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5518,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5492,7 +5574,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +5586,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +5599,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5547,7 +5629,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5641,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5654,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -5613,7 +5695,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5707,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5720,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -5697,7 +5779,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5709,7 +5791,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5722,7 +5804,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -5762,7 +5844,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5774,7 +5856,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5787,7 +5869,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -5836,7 +5918,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5848,7 +5930,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5861,7 +5943,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -5900,7 +5982,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5912,7 +5994,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5925,7 +6007,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -5966,7 +6048,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5978,7 +6060,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5991,7 +6073,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -6018,7 +6100,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6030,7 +6112,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6043,7 +6125,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -6105,7 +6187,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6117,7 +6199,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6130,7 +6212,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6289,7 +6371,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6301,7 +6383,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6314,7 +6396,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6348,7 +6430,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6360,7 +6442,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6373,7 +6455,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6430,7 +6512,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6524,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6537,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6507,7 +6589,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6519,7 +6601,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6532,7 +6614,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Triage) GetState() string {
@@ -6651,7 +6733,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6663,7 +6745,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6676,7 +6758,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Checked) GetSpec() string {
@@ -6819,7 +6901,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6831,7 +6913,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6844,7 +6926,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -7031,7 +7113,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7043,7 +7125,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7056,7 +7138,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Account) GetSpec() string {
@@ -7147,7 +7229,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7159,7 +7241,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7172,7 +7254,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7333,7 +7415,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7345,7 +7427,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7358,7 +7440,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -7690,7 +7772,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7702,7 +7784,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7715,7 +7797,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -7771,7 +7853,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7783,7 +7865,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7796,7 +7878,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -7876,7 +7958,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7888,7 +7970,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7901,7 +7983,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -7952,7 +8034,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7964,7 +8046,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7977,7 +8059,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8061,7 +8143,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8073,7 +8155,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8086,7 +8168,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8143,7 +8225,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8155,7 +8237,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8168,7 +8250,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8210,7 +8292,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8222,7 +8304,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8235,7 +8317,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8307,7 +8389,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8319,7 +8401,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8332,7 +8414,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8434,7 +8516,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8446,7 +8528,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8459,7 +8541,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8502,7 +8584,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8514,7 +8596,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8527,7 +8609,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8560,7 +8642,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8572,7 +8654,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8585,7 +8667,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -8641,7 +8723,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8653,7 +8735,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8666,7 +8748,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -8730,7 +8812,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8742,7 +8824,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8755,7 +8837,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GraphState) GetName() string {
@@ -8829,7 +8911,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8923,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +8936,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -8925,7 +9007,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +9019,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +9032,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -8993,7 +9075,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9005,7 +9087,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9018,7 +9100,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9119,7 +9201,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9131,7 +9213,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9144,7 +9226,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9261,7 +9343,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9273,7 +9355,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9286,7 +9368,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9336,7 +9418,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9348,7 +9430,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9361,7 +9443,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9401,7 +9483,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9413,7 +9495,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9426,7 +9508,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9481,7 +9563,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9493,7 +9575,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9506,7 +9588,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9556,7 +9638,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9568,7 +9650,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9581,7 +9663,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -9750,7 +9832,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +9844,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +9857,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -9884,7 +9966,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9896,7 +9978,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9909,7 +9991,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10011,7 +10093,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10023,7 +10105,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10036,7 +10118,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10154,7 +10236,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10166,7 +10248,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10179,7 +10261,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10227,7 +10309,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10239,7 +10321,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10252,7 +10334,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10291,7 +10373,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10303,7 +10385,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10316,7 +10398,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 type GetVersionResponse struct {
@@ -10341,7 +10423,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10353,7 +10435,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10366,7 +10448,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10459,7 +10541,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10553,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10566,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10544,7 +10626,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10556,7 +10638,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10569,7 +10651,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 type GetSettingsResponse struct {
@@ -10583,7 +10665,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10595,7 +10677,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10608,7 +10690,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10642,7 +10724,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10654,7 +10736,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10667,7 +10749,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -10732,7 +10814,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10744,7 +10826,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10757,7 +10839,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -10801,7 +10883,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10813,7 +10895,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10826,7 +10908,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -10892,7 +10974,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10904,7 +10986,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10917,7 +10999,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -10956,7 +11038,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10968,7 +11050,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10981,7 +11063,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 type GetPlanResponse struct {
@@ -11008,7 +11090,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11020,7 +11102,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11033,7 +11115,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11103,7 +11185,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11197,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11210,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11158,7 +11240,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11170,7 +11252,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11183,7 +11265,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11227,7 +11309,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11239,7 +11321,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11252,7 +11334,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11287,7 +11369,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11299,7 +11381,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11312,7 +11394,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11341,7 +11423,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11353,7 +11435,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11366,7 +11448,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11394,7 +11476,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11406,7 +11488,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11419,7 +11501,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11444,7 +11526,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11456,7 +11538,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11469,7 +11551,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 type FinishUpgradeResponse struct {
@@ -11483,7 +11565,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11495,7 +11577,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11508,7 +11590,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11535,7 +11617,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11547,7 +11629,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11560,7 +11642,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11579,7 +11661,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11591,7 +11673,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11604,7 +11686,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11629,7 +11711,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +11723,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +11736,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11955,7 +12037,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\x9f\b\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xc3\b\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -11984,10 +12066,16 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06sender\x18\xe8\a \x01(\v2\x15.spex.types.v1.SenderR\x06sender\x12\x1a\n" +
 	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
 	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x12\x1c\n" +
-	"\ttrace_url\x18\xeb\a \x01(\tR\btraceUrl\x1a7\n" +
+	"\ttrace_url\x18\xeb\a \x01(\tR\btraceUrl\x12\"\n" +
+	"\x04fold\x18\xb0\t \x01(\v2\r.spex.v1.FoldR\x04fold\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"q\n" +
+	"\x04Fold\x12\x12\n" +
+	"\x04seqs\x18\x01 \x03(\x04R\x04seqs\x12\x18\n" +
+	"\achanges\x18\x02 \x03(\tR\achanges\x12 \n" +
+	"\vconformance\x18\x03 \x01(\tR\vconformance\x12\x19\n" +
+	"\bin_order\x18\x04 \x01(\bR\ainOrder\"\xbb\x01\n" +
 	"\x13GetInstanceResponse\x12-\n" +
 	"\binstance\x18\x01 \x01(\v2\x11.spex.v1.InstanceR\binstance\x12%\n" +
 	"\x04read\x18\x02 \x01(\v2\x11.spex.v1.ReadInfoR\x04read\x12&\n" +
@@ -12865,7 +12953,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -12899,466 +12987,468 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*Instance)(nil),                     // 29: spex.v1.Instance
 	(*Expectation)(nil),                  // 30: spex.v1.Expectation
 	(*Step)(nil),                         // 31: spex.v1.Step
-	(*GetInstanceResponse)(nil),          // 32: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 33: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 34: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 35: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 36: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 37: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 38: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 39: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 40: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 41: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 42: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 43: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 44: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 45: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 46: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 47: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 48: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 49: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 50: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 51: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 52: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 53: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 54: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 55: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 56: spex.v1.Activity
-	(*Frequency)(nil),                    // 57: spex.v1.Frequency
-	(*Coverage)(nil),                     // 58: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 59: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 60: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 61: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 62: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 63: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 64: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 65: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 66: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 67: spex.v1.Settling
-	(*Occurrence)(nil),                   // 68: spex.v1.Occurrence
-	(*Periods)(nil),                      // 69: spex.v1.Periods
-	(*Triage)(nil),                       // 70: spex.v1.Triage
-	(*Checked)(nil),                      // 71: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 72: spex.v1.BlindSpot
-	(*Account)(nil),                      // 73: spex.v1.Account
-	(*DeviationSummary)(nil),             // 74: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 75: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 76: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 77: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 78: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 79: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 80: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 81: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 82: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 83: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 84: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 85: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 86: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 87: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 88: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 89: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 90: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 91: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 92: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 93: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 94: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 95: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 96: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 97: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 98: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 99: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 100: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 101: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 102: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 103: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 104: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 105: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 106: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 107: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 108: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 109: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 110: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 111: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 112: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 113: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 114: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 115: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 116: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 117: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 118: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 119: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 120: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 121: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 122: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 123: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 124: spex.v1.NotificationTest
-	nil,                                  // 125: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 126: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 127: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 128: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 129: spex.v1.HeldStep.DataEntry
-	nil,                                  // 130: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 131: spex.v1.Instance.MetaEntry
-	nil,                                  // 132: spex.v1.Step.DataEntry
-	nil,                                  // 133: spex.v1.Checked.OverdueEntry
-	nil,                                  // 134: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 135: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 136: spex.v1.Account.CameAgainEntry
-	(*timestamppb.Timestamp)(nil),        // 137: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 138: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 139: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 140: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 141: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 142: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 143: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 144: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 145: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 146: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 147: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 148: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 149: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 150: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 151: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 152: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 153: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 154: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 155: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 156: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 157: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 158: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 159: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 160: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 161: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 162: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 163: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 164: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 165: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 166: spex.types.v1.Notifications
+	(*Fold)(nil),                         // 32: spex.v1.Fold
+	(*GetInstanceResponse)(nil),          // 33: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 34: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 35: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 36: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 37: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 38: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 39: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 40: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 41: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 42: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 43: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 44: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 45: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 46: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 47: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 48: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 49: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 50: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 51: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 52: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 53: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 54: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 55: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 56: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 57: spex.v1.Activity
+	(*Frequency)(nil),                    // 58: spex.v1.Frequency
+	(*Coverage)(nil),                     // 59: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 60: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 61: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 62: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 63: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 64: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 65: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 66: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 67: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 68: spex.v1.Settling
+	(*Occurrence)(nil),                   // 69: spex.v1.Occurrence
+	(*Periods)(nil),                      // 70: spex.v1.Periods
+	(*Triage)(nil),                       // 71: spex.v1.Triage
+	(*Checked)(nil),                      // 72: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 73: spex.v1.BlindSpot
+	(*Account)(nil),                      // 74: spex.v1.Account
+	(*DeviationSummary)(nil),             // 75: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 76: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 77: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 78: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 79: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 80: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 81: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 82: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 83: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 84: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 85: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 86: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 87: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 88: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 89: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 90: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 91: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 92: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 93: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 94: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 95: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 96: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 97: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 98: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 99: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 100: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 101: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 102: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 103: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 104: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 105: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 106: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 107: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 108: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 109: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 110: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 111: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 112: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 113: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 114: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 115: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 116: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 117: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 118: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 119: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 120: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 121: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 122: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 123: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 124: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 125: spex.v1.NotificationTest
+	nil,                                  // 126: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 127: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 128: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 129: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 130: spex.v1.HeldStep.DataEntry
+	nil,                                  // 131: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 132: spex.v1.Instance.MetaEntry
+	nil,                                  // 133: spex.v1.Step.DataEntry
+	nil,                                  // 134: spex.v1.Checked.OverdueEntry
+	nil,                                  // 135: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 136: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 137: spex.v1.Account.CameAgainEntry
+	(*timestamppb.Timestamp)(nil),        // 138: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 139: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 140: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 141: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 142: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 143: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 144: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 145: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 146: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 147: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 148: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 149: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 150: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 151: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 152: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 153: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 154: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 155: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 156: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 157: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 158: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 159: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 160: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 161: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 162: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 163: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 164: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 165: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 166: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 167: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	125, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	137, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	138, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	126, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	137, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	127, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	137, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	139, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	128, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	140, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	141, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	142, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	138, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	143, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	137, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	137, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	137, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	129, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	138, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	137, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	137, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	137, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	144, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	145, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	146, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	147, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	130, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	126, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	138, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	139, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	127, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	138, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	128, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	138, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	140, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	129, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	141, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	142, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	143, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	139, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	144, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	138, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	138, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	138, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	130, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	139, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	138, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	138, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	138, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	145, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	146, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	147, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	148, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	131, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	31,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	148, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	149, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	150, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	151, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	152, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	149, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	150, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	151, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	152, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	153, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	137, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	138, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	153, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	154, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
 	11,  // 43: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
 	17,  // 44: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	38,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	39,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
 	25,  // 46: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	26,  // 47: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 48: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	153, // 49: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	154, // 49: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 50: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	39,  // 51: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	40,  // 51: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	27,  // 52: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 53: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	131, // 54: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	137, // 55: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	137, // 56: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	137, // 57: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	147, // 58: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	137, // 59: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	137, // 60: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	132, // 54: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	138, // 55: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	138, // 56: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	138, // 57: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	148, // 58: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	138, // 59: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	138, // 60: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	30,  // 61: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	139, // 62: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	137, // 63: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	140, // 62: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	138, // 63: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 64: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	137, // 65: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	137, // 66: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	137, // 67: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	145, // 68: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	146, // 69: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	147, // 70: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	148, // 71: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	132, // 72: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	149, // 73: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	151, // 74: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	154, // 75: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	138, // 76: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	143, // 77: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	29,  // 78: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 79: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 80: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 81: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 82: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	29,  // 83: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	31,  // 84: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 85: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 86: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 87: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 88: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 89: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	153, // 90: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	29,  // 91: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	36,  // 92: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 93: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	137, // 94: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	36,  // 95: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	155, // 96: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	156, // 97: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	157, // 98: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	157, // 99: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	157, // 100: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	157, // 101: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 102: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	137, // 103: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	52,  // 104: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	156, // 105: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	47,  // 106: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	155, // 107: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	52,  // 108: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	36,  // 109: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	52,  // 110: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	157, // 111: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	56,  // 112: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	58,  // 113: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	36,  // 114: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	137, // 115: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	137, // 116: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	57,  // 117: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	57,  // 118: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	137, // 119: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	157, // 120: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	157, // 121: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 122: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	60,  // 123: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 124: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	52,  // 125: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	157, // 126: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	60,  // 127: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	52,  // 128: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	157, // 129: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	52,  // 130: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 131: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	157, // 132: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 133: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	137, // 134: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	137, // 135: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	69,  // 136: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	67,  // 137: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	137, // 138: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	137, // 139: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	137, // 140: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	137, // 141: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	158, // 142: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	137, // 143: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	137, // 144: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	137, // 145: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	137, // 146: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	133, // 147: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	137, // 148: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	68,  // 149: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	137, // 150: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	70,  // 151: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	68,  // 152: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	137, // 153: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	134, // 154: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	135, // 155: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	136, // 156: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	157, // 157: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	145, // 158: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	137, // 159: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	137, // 160: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	159, // 161: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	76,  // 162: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	147, // 163: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	68,  // 164: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	56,  // 165: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	137, // 166: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	137, // 167: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	160, // 168: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	137, // 169: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	70,  // 170: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	144, // 171: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	137, // 172: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	137, // 173: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	137, // 174: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	157, // 175: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	137, // 176: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	52,  // 177: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	78,  // 178: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	78,  // 179: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	157, // 180: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	52,  // 181: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	157, // 182: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	161, // 183: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	137, // 184: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	137, // 185: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	137, // 186: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	157, // 187: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	52,  // 188: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	83,  // 189: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	85,  // 190: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	86,  // 191: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	157, // 192: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	137, // 193: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	137, // 194: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 195: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	157, // 196: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 197: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	90,  // 198: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	88,  // 199: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	89,  // 200: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	75,  // 201: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	36,  // 202: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	95,  // 203: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	93,  // 204: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	75,  // 205: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	74,  // 206: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	71,  // 207: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	72,  // 208: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	69,  // 209: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	72,  // 210: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	73,  // 211: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	162, // 212: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	163, // 213: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	94,  // 214: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	137, // 215: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	149, // 216: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	137, // 217: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	158, // 218: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	164, // 219: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	165, // 220: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 221: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	166, // 222: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	98,  // 223: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	97,  // 224: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	99,  // 225: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	99,  // 226: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	137, // 227: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	101, // 228: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	102, // 229: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	137, // 230: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	158, // 231: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	158, // 232: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	105, // 233: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	105, // 234: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	158, // 235: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	158, // 236: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	105, // 237: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 238: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	158, // 239: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	110, // 240: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	110, // 241: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	110, // 242: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	111, // 243: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	102, // 244: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 245: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	158, // 246: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	124, // 247: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 248: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 249: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 250: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 251: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	28,  // 252: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	33,  // 253: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	35,  // 254: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	38,  // 255: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 256: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	40,  // 257: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 258: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	42,  // 259: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	44,  // 260: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	46,  // 261: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	49,  // 262: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	51,  // 263: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	54,  // 264: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	59,  // 265: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	62,  // 266: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	64,  // 267: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	66,  // 268: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	77,  // 269: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	80,  // 270: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	82,  // 271: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	87,  // 272: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	96,  // 273: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	103, // 274: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	106, // 275: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	108, // 276: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	112, // 277: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	114, // 278: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	116, // 279: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	118, // 280: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	120, // 281: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	122, // 282: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 283: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 284: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 285: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 286: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	32,  // 287: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	34,  // 288: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	37,  // 289: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	39,  // 290: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 291: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	41,  // 292: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	24,  // 293: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	43,  // 294: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	45,  // 295: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	48,  // 296: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	50,  // 297: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	53,  // 298: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	55,  // 299: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	61,  // 300: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	63,  // 301: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	65,  // 302: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	92,  // 303: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	79,  // 304: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	81,  // 305: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	84,  // 306: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	91,  // 307: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	100, // 308: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	104, // 309: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	107, // 310: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	109, // 311: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	113, // 312: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	115, // 313: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	117, // 314: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	119, // 315: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	121, // 316: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	123, // 317: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	283, // [283:318] is the sub-list for method output_type
-	248, // [248:283] is the sub-list for method input_type
-	248, // [248:248] is the sub-list for extension type_name
-	248, // [248:248] is the sub-list for extension extendee
-	0,   // [0:248] is the sub-list for field type_name
+	138, // 65: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	138, // 66: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	138, // 67: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	146, // 68: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	147, // 69: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	148, // 70: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	149, // 71: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	133, // 72: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	150, // 73: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	152, // 74: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	155, // 75: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	139, // 76: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	144, // 77: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	32,  // 78: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	29,  // 79: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 80: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 81: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 82: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 83: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	29,  // 84: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	31,  // 85: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 86: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 87: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 88: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 89: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 90: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	154, // 91: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	29,  // 92: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	37,  // 93: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 94: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	138, // 95: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	37,  // 96: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	156, // 97: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	157, // 98: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	158, // 99: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	158, // 100: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	158, // 101: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	158, // 102: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 103: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	138, // 104: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	53,  // 105: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	157, // 106: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	48,  // 107: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	156, // 108: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	53,  // 109: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	37,  // 110: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	53,  // 111: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	158, // 112: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	57,  // 113: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	59,  // 114: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	37,  // 115: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	138, // 116: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	138, // 117: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	58,  // 118: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	58,  // 119: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	138, // 120: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	158, // 121: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	158, // 122: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 123: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	61,  // 124: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 125: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	53,  // 126: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	158, // 127: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	61,  // 128: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	53,  // 129: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	158, // 130: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	53,  // 131: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 132: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	158, // 133: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 134: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	138, // 135: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	138, // 136: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	70,  // 137: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	68,  // 138: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	138, // 139: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	138, // 140: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	138, // 141: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	138, // 142: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	159, // 143: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	138, // 144: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	138, // 145: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	138, // 146: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	138, // 147: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	134, // 148: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	138, // 149: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	69,  // 150: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	138, // 151: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	71,  // 152: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	69,  // 153: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	138, // 154: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	135, // 155: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	136, // 156: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	137, // 157: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	158, // 158: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	146, // 159: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	138, // 160: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	138, // 161: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	160, // 162: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	77,  // 163: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	148, // 164: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	69,  // 165: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	57,  // 166: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	138, // 167: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	138, // 168: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	161, // 169: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	138, // 170: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	71,  // 171: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	145, // 172: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	138, // 173: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	138, // 174: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	138, // 175: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	158, // 176: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	138, // 177: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	53,  // 178: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 179: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	79,  // 180: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	158, // 181: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	53,  // 182: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	158, // 183: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	162, // 184: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	138, // 185: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	138, // 186: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	138, // 187: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	158, // 188: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	53,  // 189: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	84,  // 190: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	86,  // 191: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	87,  // 192: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	158, // 193: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	138, // 194: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	138, // 195: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 196: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	158, // 197: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 198: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	91,  // 199: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	89,  // 200: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	90,  // 201: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	76,  // 202: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	37,  // 203: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	96,  // 204: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	94,  // 205: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	76,  // 206: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	75,  // 207: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	72,  // 208: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	73,  // 209: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	70,  // 210: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	73,  // 211: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 212: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	163, // 213: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	164, // 214: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	95,  // 215: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	138, // 216: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	150, // 217: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	138, // 218: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	159, // 219: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	165, // 220: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	166, // 221: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 222: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	167, // 223: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	99,  // 224: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	98,  // 225: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	100, // 226: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	100, // 227: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	138, // 228: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	102, // 229: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	103, // 230: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	138, // 231: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	159, // 232: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	159, // 233: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	106, // 234: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	106, // 235: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	159, // 236: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	159, // 237: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	106, // 238: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 239: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	159, // 240: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	111, // 241: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	111, // 242: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	111, // 243: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	112, // 244: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	103, // 245: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 246: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	159, // 247: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	125, // 248: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 249: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 250: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 251: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 252: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	28,  // 253: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	34,  // 254: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	36,  // 255: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	39,  // 256: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 257: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	41,  // 258: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 259: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	43,  // 260: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	45,  // 261: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	47,  // 262: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	50,  // 263: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	52,  // 264: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	55,  // 265: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	60,  // 266: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	63,  // 267: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	65,  // 268: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	67,  // 269: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	78,  // 270: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	81,  // 271: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	83,  // 272: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	88,  // 273: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	97,  // 274: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	104, // 275: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	107, // 276: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	109, // 277: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	113, // 278: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	115, // 279: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	117, // 280: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	119, // 281: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	121, // 282: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	123, // 283: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 284: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 285: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 286: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 287: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	33,  // 288: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	35,  // 289: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	38,  // 290: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	40,  // 291: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 292: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	42,  // 293: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	24,  // 294: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	44,  // 295: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	46,  // 296: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	49,  // 297: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	51,  // 298: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	54,  // 299: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	56,  // 300: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	62,  // 301: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	64,  // 302: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	66,  // 303: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	93,  // 304: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	80,  // 305: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	82,  // 306: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	85,  // 307: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	92,  // 308: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	101, // 309: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	105, // 310: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	108, // 311: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	110, // 312: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	114, // 313: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	116, // 314: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	118, // 315: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	120, // 316: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	122, // 317: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	124, // 318: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	284, // [284:319] is the sub-list for method output_type
+	249, // [249:284] is the sub-list for method input_type
+	249, // [249:249] is the sub-list for extension type_name
+	249, // [249:249] is the sub-list for extension extendee
+	0,   // [0:249] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13383,19 +13473,19 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[42].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[61].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[69].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[89].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[98].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[106].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[43].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[62].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[70].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[90].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[99].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[107].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   127,
+			NumMessages:   128,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -3,6 +3,7 @@ package instance
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,6 +132,9 @@ type stepJSON struct {
 
 	view.ProvenanceJSON
 	Revision *revisionJSON `json:"revision"` // null unless a late step has changed its result
+
+	// fold is the transaction of the step, if the history shows that as one line.
+	fold *spexv1.Fold
 }
 
 // readJSON states how fresh an answer is.
@@ -155,6 +159,9 @@ type InstanceHistoryJSON struct {
 	MoreLinks    bool           `json:"more_links"`     // there have been more links than these
 	NextPage     string         `json:"next_page"`      // with `--history`, the `--page` for older steps; empty if there are none
 	Read         readJSON       `json:"read"`           // how fresh the response is
+
+	// singleSteps is set if the text is not to fold the steps of a transaction.
+	singleSteps bool
 }
 
 // deletedJSON is the answer of instance delete.
@@ -192,16 +199,25 @@ func expectationToJSON(e *spexv1.Expectation) expectationJSON {
 
 // notes returns what a history shows below a step.
 func (s stepJSON) notes() []string {
-	notes, unexplained := []string{view.ShowData(s.Data), s.Explanation}, s.TimedOut
+	notes := []string{view.ShowData(s.Data), s.Explanation}
 	for _, f := range s.Findings {
 		if !f.Deadline.Time().IsZero() { // the explanation of the step has the others
-			notes, unexplained = append(notes, f.Explanation), unexplained && f.Rule != ""
+			notes = append(notes, f.Explanation)
 		}
 	}
-	if unexplained {
-		notes = append(notes, "timed out in "+s.State+": the next step did not come in time")
+	if note := s.timeoutNote(); note != "" {
+		notes = append(notes, note)
 	}
 	return append(notes, s.orderNotes()...)
+}
+
+// timeoutNote tells of a timeout after the step, unless a finding does.
+func (s stepJSON) timeoutNote() string {
+	isTimeout := func(f view.RuleFindingJSON) bool { return f.Rule == "" && !f.Deadline.Time().IsZero() }
+	if !s.TimedOut || slices.ContainsFunc(s.Findings, isTimeout) {
+		return ""
+	}
+	return "timed out in " + s.State + ": the next step did not come in time"
 }
 
 // conformanceCell returns the conformance of the instance. That is about its steps, so the cell adds what is wrong besides them.

@@ -62,14 +62,17 @@ func (s stepJSON) orderNotes() (notes []string) {
 	if from := s.ShowProvenance(); from != "" {
 		notes = append(notes, from)
 	}
-	if s.Late {
+	cause := "after a late step"
+	if s.fold.GetInOrder() {
+		cause = "with the rest of its transaction"
+	} else if s.Late {
 		notes = append(notes, "arrived late, at "+cli.ShowSecond(s.Time.Time()))
 	}
 	if s.ToldTwice {
 		notes = append(notes, "told by a program and by a source")
 	}
 	if r := s.Revision; r != nil {
-		notes = append(notes, fmt.Sprintf("revised at %s, after a late step: %s", cli.ShowSecond(r.Time.Time()), r.atFirst()))
+		notes = append(notes, fmt.Sprintf("revised at %s, %s: %s", cli.ShowSecond(r.Time.Time()), cause, r.atFirst()))
 	}
 	return notes
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func newInstanceGetCommand(a *cli.App) *cobra.Command {
-	var stale, example bool
+	var stale, example, single bool
 	var newest int
 	var page string
 	cmd := &cobra.Command{
@@ -31,6 +31,10 @@ broke a rule or lost a step, that follows: "ok, but overdue".
 
 The steps are in the order in which they happened. SEQ counts their arrivals. A note
 marks a step that arrived late, and one whose result a late step has revised.
+
+If 'spex attach' wrote the specification, each transaction has one line, with the columns
+and the child rows that it changed. Sums are left out if the history lacks earlier rows.
+--steps shows the single steps, as -o json does.
 
 With --history N the command shows only the N steps that arrived last, newest first,
 and how to read the steps before them.
@@ -62,6 +66,7 @@ replica responds from its own state, even if its shard has no leader.`,
 				if err != nil {
 					return err
 				}
+				out.singleSteps = single
 				return a.Emit(out, func(w io.Writer, p cli.Painter) { drawInstance(w, p, out, newest) })
 			})
 		},
@@ -70,6 +75,7 @@ replica responds from its own state, even if its shard has no leader.`,
 	cmd.Flags().StringVar(&page, "page", "", "with --history: continue where the previous page ended")
 	cmd.Flags().BoolVar(&stale, "stale", false, "accept the response of any replica, which may lag behind")
 	cmd.Flags().BoolVar(&example, "example", false, "print the instance as a run for 'spex spec test'")
+	cmd.Flags().BoolVar(&single, "steps", false, "show the single steps of each transaction")
 	cmd.MarkFlagsMutuallyExclusive("example", "history")
 	return cmd
 }
@@ -106,7 +112,7 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 	}
 	out := InstanceHistoryJSON{
 		InstanceJSON: InstanceToJSON(got.GetInstance()),
-		History:      cli.MapSlice(steps, stepToJSON),
+		History:      historyToJSON(steps),
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		Links:        append([]string{}, got.GetInstance().GetLinks()...),
 		MoreLinks:    got.GetInstance().GetMoreLinks(),
@@ -114,10 +120,9 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		Read:         readToJSON(got.GetRead(), stale),
 	}
-	if len(out.History) > 0 {
-		out.FirstKeptSeq = out.History[0].Seq
+	if len(steps) > 0 {
+		out.FirstKeptSeq = steps[0].GetSeq()
 	}
-	sortByPlace(out.History)
 	return out, nil
 }
 
@@ -134,7 +139,7 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 	out := InstanceHistoryJSON{
 		InstanceJSON: InstanceToJSON(got.GetInstance()),
 		FirstKeptSeq: got.GetFirstKeptSeq(),
-		History:      []stepJSON{},
+		History:      historyToJSON(got.GetSteps()),
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		Links:        append([]string{}, got.GetInstance().GetLinks()...),
 		MoreLinks:    got.GetInstance().GetMoreLinks(),
@@ -143,10 +148,6 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 		NextPage:     got.GetNextPageToken(),
 		Read:         readToJSON(got.GetRead(), stale),
 	}
-	for _, step := range got.GetSteps() {
-		out.History = append(out.History, stepToJSON(step))
-	}
-	sortByPlace(out.History)
 	slices.Reverse(out.History)
 	return out, nil
 }
@@ -207,15 +208,12 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	l.Write(w, p)
 	cli.Println(w, "")
 
-	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
-	for _, s := range i.History {
-		if s.Kind == kindSetAside {
-			continue
-		}
-		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, view.ConformanceCell(s.Conformance))
-		view.AddNotes(t, s.notes()...)
+	happened := slices.DeleteFunc(slices.Clone(i.History), func(s stepJSON) bool { return s.Kind == kindSetAside })
+	if !i.singleSteps && slices.ContainsFunc(happened, func(s stepJSON) bool { return s.fold != nil }) {
+		drawTransactions(w, p, happened)
+	} else {
+		drawSteps(w, p, happened)
 	}
-	t.Write(w, p)
 	drawSetAside(w, i.History)
 	drawHeldSteps(w, p, i.HeldSteps)
 	drawLostSteps(w, p, i.LostSteps)
@@ -226,6 +224,15 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	if i.FirstKeptSeq > 1 {
 		cli.Printf(w, "Steps before %d are no longer kept.\n", i.FirstKeptSeq)
 	}
+}
+
+func drawSteps(w io.Writer, p cli.Painter, history []stepJSON) {
+	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
+	for _, s := range history {
+		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, view.ConformanceCell(s.Conformance))
+		view.AddNotes(t, s.notes()...)
+	}
+	t.Write(w, p)
 }
 
 func instanceNote(i InstanceJSON) cli.Cell {

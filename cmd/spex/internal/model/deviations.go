@@ -170,7 +170,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	}
 	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
 		if one && len(list) > 0 {
-			drawDeviation(w, p, resp.GetList()[0], resp, diagnosis)
+			drawDeviation(w, p, resp.GetList()[0], resp, diagnosis, changesOf(ctx, c, resp.GetList()[0]))
 			advise(ctx, w, c, resp.GetList()[0], f.global)
 		} else {
 			view.DrawDeviations(w, p, resp, f.spec == "")

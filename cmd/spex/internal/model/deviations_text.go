@@ -16,8 +16,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// drawDeviation writes one deviation with its course and its newest instances. diagnosis may be nil.
-func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse, diagnosis *spexv1.DiagnoseResponse) {
+// drawDeviation writes one deviation with its course and its newest instances. diagnosis may be nil. changes is the
+// result of changesOf.
+func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse, diagnosis *spexv1.DiagnoseResponse, changes map[*spexv1.Occurrence]string) {
 	cli.Printf(w, "%s  %s  %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
 	for _, note := range append(view.DeviationNotes(d, resp), view.ShowTriage(d)) {
 		if note != "" {
@@ -30,14 +31,14 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 	}
 	cli.Println(w, "")
 	if diagnosis == nil {
-		drawInstances(w, p, d.GetOccurrences(), d.GetSpec(), d.GetWhere())
+		drawInstances(w, p, d.GetOccurrences(), changes, d.GetSpec(), d.GetWhere())
 		return
 	}
 	cli.Printf(w, "\n%s\n", diagnosis.GetAffected().GetText())
 	for _, line := range diagnosis.GetLines() {
 		cli.Printf(w, "  %s\n", line)
 	}
-	drawInstances(w, p, d.GetOccurrences(), "", "")
+	drawInstances(w, p, d.GetOccurrences(), changes, "", "")
 	if shown := uint64(len(d.GetOccurrences())); shown > 0 && shown < diagnosis.GetAffected().GetInstances() {
 		cli.Println(w, "These are only examples.")
 	}
@@ -55,7 +56,7 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
 			cli.Printf(w, "  %s\n", note)
 		}
 	}
-	drawInstances(w, p, b.GetOccurrences(), b.GetSpec(), b.GetWhere())
+	drawInstances(w, p, b.GetOccurrences(), nil, b.GetSpec(), b.GetWhere())
 	if slices.Contains(b.GetMarks(), triage.Known) {
 		cli.Printf(w, "\nif it may go on: spex deviations mark known %s --owner OWNER --note WHY\n", b.GetId())
 	}
@@ -65,7 +66,7 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
 }
 
 // drawInstances writes the newest instances, and the command that lists all. specName and where may be empty.
-func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, specName, where string) {
+func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, changes map[*spexv1.Occurrence]string, specName, where string) {
 	if len(newest) > 0 {
 		cli.Println(w, "")
 		t := cli.NewTable("INSTANCE", "STEP", "TIME")
@@ -75,12 +76,37 @@ func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, spec
 				step = "-"
 			}
 			t.Row(o.GetInstance(), step, cli.ShowSecond(view.Happened(view.TimeJSON(o.GetEventTime()), view.TimeJSON(o.GetTime()))))
+			view.AddNotes(t, changes[o])
 		}
 		t.Write(w, p)
 	}
 	if where != "" {
 		cli.Printf(w, "\nto list instances: %s\n", searchCommand(specName, where))
 	}
+}
+
+// changesOf says what the transactions of the examples of a deviation changed, if their steps encode rows. The deviation is useful
+// without that, so an example that cannot be read is left out.
+func changesOf(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) map[*spexv1.Occurrence]string {
+	changes := map[*spexv1.Occurrence]string{}
+	for _, o := range d.GetOccurrences() {
+		if o.GetSeq() == 0 || d.GetExistingRows() {
+			continue
+		}
+		page, err := c.HistoryPage(ctx, o.GetInstance(), "", client.NewestFirst())
+		if err != nil {
+			continue
+		}
+		if !slices.ContainsFunc(page.GetSteps(), func(s *spexv1.Step) bool { return s.GetFold() != nil }) {
+			break // the other instances have the same specification
+		}
+		for _, s := range page.GetSteps() {
+			if slices.Contains(s.GetFold().GetSeqs(), o.GetSeq()) {
+				changes[o] = strings.Join(s.GetFold().GetChanges(), "; ")
+			}
+		}
+	}
+	return changes
 }
 
 // searchCommand returns the command that lists instances by an expression. specName may be empty.

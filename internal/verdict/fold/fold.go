@@ -1,0 +1,190 @@
+// Package fold turns the steps that encode rows into one entry for each transaction; see package rowsteps.
+package fold
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/steptext"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/leftout"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
+	"github.com/spexio/spex/internal/verdict/rules"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// folder reads the transactions of a story in their order.
+type folder struct {
+	rules *rules.Set
+	whole func(action string) bool
+	// columns has the latest data of each action that brings the instance's own row.
+	columns    map[string]rules.Data
+	selections map[string]*selection
+}
+
+// Of returns the folds of a story by each of their steps, without their conformance. whole reports whether the story has every step
+// with an action. A step without a transaction is in no fold.
+func Of(story impact.Story, whole func(action string) bool) map[uint64]*spexv1.Fold {
+	f := folder{rules: story.Rules, whole: whole, columns: map[string]rules.Data{}, selections: map[string]*selection{}}
+	folds := map[uint64]*spexv1.Fold{}
+	var newest uint64 // the highest number so far
+	for rest := story.Steps; len(rest) > 0; {
+		steps := rest[:together(rest)]
+		rest = rest[len(steps):]
+		if isGap(steps[0]) {
+			clear(f.columns)
+			clear(f.selections)
+			f.whole = func(string) bool { return false }
+		}
+		fold := &spexv1.Fold{Changes: f.changes(steps)}
+		for _, st := range steps {
+			fold.Seqs = append(fold.Seqs, st.Seq)
+		}
+		lowest, highest := slices.Min(fold.Seqs), slices.Max(fold.Seqs)
+		fold.InOrder = newest < lowest && !slices.ContainsFunc(rest, func(st impact.Step) bool { return st.Seq < highest })
+		newest = max(newest, highest)
+		if transactionOf(steps[0]) == "" {
+			continue
+		}
+		for _, seq := range fold.Seqs {
+			folds[seq] = fold
+		}
+	}
+	return folds
+}
+
+// isGap reports whether a step stands for steps that nobody has seen.
+func isGap(st impact.Step) bool { return st.Action == spec.Resync || st.Action == spec.Missed }
+
+// transactionOf returns "" for a step that stands alone.
+func transactionOf(st impact.Step) string {
+	if isGap(st) || st.Adopted {
+		return ""
+	}
+	return st.Stamp.Fields().Transaction
+}
+
+// together returns how many of the first steps belong together.
+func together(steps []impact.Step) int {
+	id := transactionOf(steps[0])
+	n := 1
+	for id != "" && n < len(steps) && transactionOf(steps[n]) == id {
+		n++
+	}
+	return n
+}
+
+// changes puts the steps of a transaction into words.
+func (f *folder) changes(steps []impact.Step) []string {
+	earlier := maps.Clone(f.columns)
+	var others, touched, edits []string
+	// The steps have arrived in the order of the database, whichever order the specification prefers.
+	for _, st := range slices.SortedFunc(slices.Values(steps), func(a, b impact.Step) int { return cmp.Compare(a.Seq, b.Seq) }) {
+		switch m := f.rules.Encoding()[st.Action]; m.Kind {
+		case rowsteps.Row:
+			f.columns[st.Action] = st.Data
+		case rowsteps.Add, rowsteps.Remove:
+			f.selection(m.Name).take(m.Kind, st.Data)
+			touched = appendNew(touched, m.Name)
+		case rowsteps.Status:
+			others = append(others, m.Name+" "+shown(m.From)+arrow+shown(m.To))
+		case rowsteps.Edit:
+			edits = appendNew(edits, m.Name+" changed")
+		case rowsteps.Other:
+			if !st.Inferred && st.From != "" {
+				others = append(others, steptext.Label(st.Action)+bracketed(differences("", st.Data)))
+			} else if st.Data != "" {
+				others = append(others, strings.Join(differences("", st.Data), ", "))
+			}
+		}
+	}
+	changes := append(states(steps), others...)
+	for _, action := range slices.Backward(slices.Sorted(maps.Keys(f.columns))) {
+		if list := differences(earlier[action], f.columns[action], rowsteps.StateField); len(list) > 0 {
+			changes = append(changes, strings.Join(list, ", "))
+		}
+	}
+	for _, name := range touched {
+		changes = append(changes, f.selections[name].conclude())
+	}
+	switch {
+	case len(changes) > 0:
+		return changes
+	case len(edits) > 0:
+		return edits
+	}
+	return []string{"no change that rules read"}
+}
+
+const arrow = " → "
+
+// states returns the way through the states as one text, or nothing if the steps have stayed in one.
+func states(steps []impact.Step) []string {
+	way := []string{steps[0].From}
+	for _, st := range steps {
+		way = append(way, st.To)
+	}
+	switch way = slices.Compact(way); {
+	case len(way) == 1:
+		return nil
+	case way[0] == "":
+		return []string{"begins in " + strings.Join(way[1:], arrow)}
+	}
+	return []string{strings.Join(way, arrow)}
+}
+
+// differences names the columns in which two versions of a row differ, but for some. If before is empty, it names all with a value.
+func differences(before, after rules.Data, but ...string) (list []string) {
+	old, now := before.Map(), after.Map()
+	fields := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(now))
+	slices.Sort(fields)
+	for _, field := range slices.Compact(fields) {
+		switch column, words, isMark := rowsteps.Mark(field, now[field]); {
+		case old[field] == now[field], field == leftout.Key, slices.Contains(but, field):
+		case isMark && before == "" && now[field] == "false":
+		case isMark:
+			list = append(list, column+" "+words)
+		case before == "":
+			list = append(list, field+" "+shown(now[field]))
+		default:
+			list = append(list, field+" "+valueIn(old, field)+arrow+valueIn(now, field))
+		}
+	}
+	return list
+}
+
+func valueIn(row map[string]string, field string) string {
+	if value, has := row[field]; has {
+		return shown(value)
+	}
+	if leftout.Covers(row[leftout.Key], field) {
+		return "unknown"
+	}
+	return "null"
+}
+
+// shown quotes a value that could be mistaken for a part of its line.
+func shown(value string) string {
+	if value == "" || strings.ContainsAny(value, ",;()→\"\n") {
+		return strconv.Quote(value)
+	}
+	return value
+}
+
+func bracketed(list []string) string {
+	if len(list) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(list, ", ") + ")"
+}
+
+func appendNew(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
+}

@@ -1,0 +1,141 @@
+package fold
+
+import (
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
+	"github.com/spexio/spex/internal/verdict/rules"
+)
+
+// maxListed bounds the rows of one selection that a fold names.
+const maxListed = 4
+
+// selection follows the child rows that count under one name.
+type selection struct {
+	name string
+	// amounts returns what a row adds to the sums that rules read.
+	amounts func(rules.Data) []rules.Amount
+	// rows counts the present rows by their data. known is false if there may be others.
+	rows  map[rules.Data]int
+	known bool
+	sums  []sum
+	// changes has those of the present transaction. After a removal, open is the one that an addition would make an update.
+	changes []*change
+	open    *change
+}
+
+// change is that of one row. before is nil for a row that begins to count, and after for one that ceases to.
+type change struct{ before, after *rules.Data }
+
+// sum is that of one amount over the present rows.
+type sum struct {
+	name  string
+	total big.Rat
+	// digits is the most that an amount had after its point. lacking counts the rows without a valid amount.
+	digits, lacking int
+}
+
+func (f *folder) selection(name string) *selection {
+	if f.selections[name] == nil {
+		add, remove := rowsteps.Actions(name)
+		s := &selection{name: name, rows: map[rules.Data]int{}, known: f.whole(add) && f.whole(remove)}
+		s.amounts = func(row rules.Data) []rules.Amount { return f.rules.Amounts(add, row) }
+		for _, a := range s.amounts("") {
+			s.sums = append(s.sums, sum{name: a.Name})
+		}
+		f.selections[name] = s
+	}
+	return f.selections[name]
+}
+
+// take notes a step that adds or removes a row.
+func (s *selection) take(kind rowsteps.Kind, row rules.Data) {
+	if kind == rowsteps.Add {
+		s.count(row, 1)
+		if s.open == nil {
+			s.changes = append(s.changes, &change{after: &row})
+		} else {
+			s.open.after = &row
+		}
+		s.open = nil
+		return
+	}
+	s.count(row, -1)
+	if at := slices.IndexFunc(s.changes, func(c *change) bool { return c.after != nil && *c.after == row }); at >= 0 {
+		s.open = s.changes[at] // the transaction changes this row again
+		s.open.after = nil
+		return
+	}
+	s.open = &change{before: &row}
+	s.changes = append(s.changes, s.open)
+}
+
+// count adds a row to the sums once or minus once.
+func (s *selection) count(row rules.Data, times int) {
+	s.rows[row] += times
+	s.known = s.known && s.rows[row] >= 0 // a row that goes and never came shows that rows are missing
+	for i, a := range s.amounts(row) {
+		sum := &s.sums[i]
+		n, valid := new(big.Rat).SetString(a.Value)
+		if !valid {
+			sum.lacking += times
+			continue
+		}
+		sum.total.Add(&sum.total, n.Mul(n, big.NewRat(int64(times), 1)))
+		sum.digits = max(sum.digits, digitsOf(a.Value), digitsOf(row.Map()[a.Name]))
+	}
+}
+
+func digitsOf(decimal string) int {
+	_, fraction, _ := strings.Cut(decimal, ".")
+	return len(fraction)
+}
+
+// conclude ends a transaction, and returns its changes in words, with the sums that are known.
+func (s *selection) conclude() string {
+	var parts []string
+	for _, c := range s.changes {
+		if c.before != nil || c.after != nil {
+			parts = append(parts, s.words(c))
+		}
+	}
+	s.changes, s.open = nil, nil
+	if len(parts) == 0 {
+		parts = []string{"added and removed"}
+	}
+	if more := len(parts) - maxListed; more > 0 {
+		parts = append(parts[:maxListed], wording.Count(more, "more row"))
+	}
+	for i := range s.sums {
+		sum := &s.sums[i]
+		switch total := sum.total.FloatString(sum.digits); {
+		case !s.known, sum.lacking != 0:
+		case len(s.sums) == 1:
+			parts = append(parts, "sum "+total)
+		default:
+			parts = append(parts, fmt.Sprintf("sum of %s %s", sum.name, total))
+		}
+	}
+	return s.name + " " + strings.Join(parts, ", ")
+}
+
+// words describes a change. A row with one amount is named by that.
+func (s *selection) words(c *change) string {
+	if c.before != nil && c.after != nil {
+		return "changed" + bracketed(differences(*c.before, *c.after))
+	}
+	row, sign := c.after, "+"
+	if row == nil {
+		row, sign = c.before, "-"
+	}
+	amounts := s.amounts(*row)
+	if len(amounts) != 1 || amounts[0].Value == "" || strings.HasPrefix(amounts[0].Value, "-") {
+		return sign + "1 row" + bracketed(differences("", *row))
+	}
+	n, _ := new(big.Rat).SetString(amounts[0].Value)
+	return sign + n.FloatString(s.sums[0].digits) + bracketed(differences("", *row, amounts[0].Name))
+}

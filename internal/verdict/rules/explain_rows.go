@@ -1,0 +1,180 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/rowsteps"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file has the words for rules whose steps encode rows; see package rowsteps.
+
+// Encoding returns how the steps encode rows, or nil. s may be nil.
+func (s *Set) Encoding() rowsteps.Encoding {
+	if s == nil {
+		return nil
+	}
+	return s.encoding
+}
+
+// Amount is what a step adds to a sum that a rule reads.
+type Amount struct {
+	// Name is a field, or an expression such as "quantity * price". Value is a decimal, or empty if it is not known.
+	Name, Value string
+}
+
+// Amounts returns what some data adds to each sum of an action. The names and their order are the same for any data.
+func (s *Set) Amounts(action string, data Data) (list []Amount) {
+	for _, u := range s.byAction[action] {
+		for _, t := range u.totals {
+			if t.Op != "sum" || t.Action != action || t.Type == typesv1.DataType_DATA_TYPE_DURATION {
+				continue
+			}
+			a := Amount{Name: summand(t)}
+			c := check{Step: &Step{Action: action, Data: data}}
+			if v := c.counted(u.rule, t, value{}); v.unknown == nil {
+				a.Value = v.n.decimal()
+			}
+			if !slices.Contains(list, a) {
+				list = append(list, a)
+			}
+		}
+	}
+	return list
+}
+
+// summand names the field or the expression of a total by its columns.
+func summand(t *typesv1.Instruction) string {
+	if len(t.Term) == 0 {
+		return t.Field
+	}
+	return write(load(termOf(t)).code, func(in *instruction) string { return strings.TrimPrefix(in.source(), "data.") }).text
+}
+
+// reading is an operand of a rule with its value in a finding.
+type reading struct {
+	*instruction
+	value string
+}
+
+// readings returns the operands of a program with the values of a finding, or nil if these do not fit.
+func (p *program) readings(values []string) (list []reading) {
+	for i, in := range p.code {
+		if in.operands == 0 && in.Op != "const" {
+			list = append(list, reading{instruction: &p.code[i]})
+		}
+	}
+	if len(list) != len(values) {
+		return nil
+	}
+	for i := range list {
+		list[i].value = values[i]
+	}
+	return list
+}
+
+// explainRows explains a broken rule by the columns and the present sums that it has read. rule is its quoted name, with the key.
+func (s *Set) explainRows(r *rule, f *typesv1.Finding, id, rule string) string {
+	text := fmt.Sprintf("A transaction of %q breaks rule %s", id, rule)
+	if f.ExistingRows {
+		text = fmt.Sprintf("Existing rows of %q break rule %s", id, rule)
+	}
+	failed, first := r.forFailed(f)
+	all := r.readings(f.Values)
+	var facts []string
+	for _, one := range all {
+		if fact := s.fact(one, all, f.Action); !slices.Contains(facts, fact) {
+			facts = append(facts, fact)
+		}
+	}
+	if len(facts) == 0 {
+		return text + failed + "."
+	}
+	if last := len(facts) - 1; last > 0 {
+		facts[last] = "and " + facts[last]
+	}
+	return text + failed + ": " + first + strings.Join(facts, ", ") + "."
+}
+
+// fact says what an operand was at a step with an action. Both halves of a present sum give the same words.
+func (s *Set) fact(one reading, all []reading, action string) string {
+	step, of := s.encoding[action], s.encoding[one.Action]
+	subject, value := one.source(), one.value
+	// A total lacks the step at which it is read.
+	isEarlier := one.Action == action || one.Op == "previous"
+	switch ofChild := of.Kind == rowsteps.Add || of.Kind == rowsteps.Remove; {
+	case one.Op == "state":
+		subject = "the state"
+	case one.Op == "time":
+		subject = "the time"
+	case one.Op == "data" && step.Name != "":
+		subject = step.Name + "." + one.Field
+	case one.Op == "data", one.Op == "previous", one.Op == "last" && of.Kind == rowsteps.Row:
+		subject = one.Field
+	case ofChild && (one.Op == "sum" || one.Op == "count"):
+		subject, value = present(one, all, of)
+		isEarlier = step.Name == of.Name
+	case ofChild && one.Op == "last":
+		subject = "the latest " + of.Name + "." + one.Field
+	case one.Op == "last_time" && of.Kind != rowsteps.Other:
+		subject = "the time of the last change of " + changed(of)
+	case one.Op == "count" && of.Kind != rowsteps.Other:
+		subject = "the number of changes of " + changed(of)
+	}
+	if value == unknownOperand || value == leftOutOperand {
+		value = "unknown"
+	} else if _, words, isMark := rowsteps.Mark(one.Field, value); isMark {
+		subject, value = strings.Replace(subject, "has_", "", 1), words
+	} else {
+		value = literals(one.Type, []string{value})
+	}
+	if isEarlier {
+		return subject + " was " + value + " before"
+	}
+	return subject + " is " + value
+}
+
+// changed names what the steps with a meaning change.
+func changed(m rowsteps.Meaning) string {
+	switch {
+	case m.Kind == rowsteps.Status:
+		return fmt.Sprintf("%s from %q to %q", m.Name, m.From, m.To)
+	case m.Name == "":
+		return "the row"
+	}
+	return m.Name
+}
+
+// present returns a count or a sum of the rows of a selection: what was added, less what was removed. If the rule reads only one of
+// the two, the subject says which.
+func present(one reading, all []reading, of rowsteps.Meaning) (subject, value string) {
+	switch {
+	case one.Op == "count":
+		subject = "the number of " + of.Name + " rows"
+	case len(one.Term) > 0:
+		subject = "the sum of " + summand(one.Instruction) + " over " + of.Name
+	default:
+		subject = "the sum of " + of.Name + "." + one.Field
+	}
+	half := func(action string) int {
+		return slices.IndexFunc(all, func(r reading) bool {
+			return r.Action == action && r.Op == one.Op && summand(r.Instruction) == summand(one.Instruction)
+		})
+	}
+	add, remove := rowsteps.Actions(of.Name)
+	added, removed := half(add), half(remove)
+	if removed < 0 {
+		return subject + " ever added or changed", one.value
+	}
+	if added < 0 {
+		return subject + " ever changed or removed", one.value
+	}
+	plus, knowsPlus := parseNumber(all[added].value)
+	minus, knowsMinus := parseNumber(all[removed].value)
+	if !knowsPlus || !knowsMinus {
+		return subject, unknownOperand
+	}
+	return subject, plus.plus(minus.negated()).decimal()
+}
