@@ -62,7 +62,7 @@ func (d *billDatabase) commit(id string, steps ...string) {
 		d.positions++
 		r := &spexv1.TransitionRequest{
 			Spec: "bill", Id: id, EventTime: timestamppb.New(at), Transaction: &typesv1.Transaction{Id: fmt.Sprint(d.commits)},
-			Position: &typesv1.Position{Source: "db", Major: d.commits, Minor: d.positions, Global: true},
+			Position: &typesv1.Position{Source: "db", Major: d.commits, Minor: d.positions << 8, Global: true},
 		}
 		switch action, rest, _ := strings.Cut(step, ": "); action {
 		case "begins", "adopted", "resync", "to":
@@ -76,6 +76,7 @@ func (d *billDatabase) commit(id string, steps ...string) {
 				r.Data[name] = value
 			}
 		}
+		r.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: 1, CommitTime: r.EventTime.AsTime().UnixNano()}
 		requests = append(requests, r)
 	}
 	if _, err := d.client.TransitionBatch(d.t.Context(), requests); err != nil {

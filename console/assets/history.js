@@ -78,7 +78,7 @@ const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s
 
 // line shows one step, or with fold the steps of a transaction.
 function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked) {
-  const s = steps[0], t = timeOf(s), wait = before ? t - timeOf(before) : 0, seqs = steps.map(s => Number(s.seq));
+  const s = steps[0], t = timeOf(steps.at(-1)), wait = before ? t - timeOf(before) : 0, seqs = steps.map(s => Number(s.seq));
   const looks = steps.map(lookOf), look = looks.includes('violates') ? 'violates' : looks.find(Boolean);
   const label = steps.map(s => marked.get(s.seq)).find(label => label !== undefined), tag = label ? h('span.tag.marked', null, label) : null;
   const what = fold
@@ -117,6 +117,6 @@ export const linesOf = (steps, single) => [...Map.groupBy(steps, s => !single &&
 
 // historyOf lists lines of an instance. marked has the label, or '', for the number of each step that is to stand out.
 export function historyOf(instance, lines, marked) {
-  const firsts = lines.map(l => l.steps[0]), longest = Math.max(1, ...firsts.map((s, n) => n ? timeOf(s) - timeOf(firsts[n - 1]) : 0));
-  return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, firsts[n - 1], longest, marked)));
+  const lasts = lines.map(l => l.steps.at(-1)), longest = Math.max(1, ...lasts.map((s, n) => n ? timeOf(s) - timeOf(lasts[n - 1]) : 0));
+  return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, lasts[n - 1], longest, marked)));
 }

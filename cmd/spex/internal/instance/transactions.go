@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -56,7 +57,8 @@ func drawTransactions(w io.Writer, p cli.Painter, history []stepJSON) {
 		}
 		steps := history[:n]
 		history = history[n:]
-		at := view.Happened(first.EventTime, first.Time)
+		last := slices.MaxFunc(steps, func(a, b stepJSON) int { return cmp.Compare(a.Place, b.Place) })
+		at := view.Happened(last.EventTime, last.Time) // a child row may have a time of its own
 		if first.fold == nil {
 			t.Row(fmt.Sprint(first.Seq), at, view.ConformanceCell(first.Conformance), showAction(first.Action, first.Kind)+" → "+first.State)
 			view.AddNotes(t, first.notes()...)
