@@ -66,6 +66,8 @@ type candidate struct {
 	parts []*candidate
 	// old counts the instances of the sample that are old enough to break a deadline or a timeout.
 	old tally
+	// patience is that of its limit.
+	patience float64
 	// hint is set if it was not mined. doubts is that of Advice.
 	hint   *Hint
 	doubts func(Rule) bool

@@ -48,6 +48,8 @@ func (e *expectation) waits(room []wait) []wait {
 			continue
 		}
 		clear(open)
+		// A step may end most instances, and still open a deadline for those that meet a condition.
+		ended := in.ended && (e.opens == nil || in.last().action != e.action)
 		for i := range in.steps {
 			st := &in.steps[i]
 			closes := slices.Contains(e.expect, st.action)
@@ -60,7 +62,7 @@ func (e *expectation) waits(room []wait) []wait {
 				waits[at].until, waits[at].met = st.time, true
 				delete(open, key)
 			case !closes && !is && e.opens.holds(in, st):
-				open[key], waits = len(waits), append(waits, wait{instance: n, from: e.from(in, st), end: in.until})
+				open[key], waits = len(waits), append(waits, wait{instance: n, from: e.from(in, st), end: in.until, ended: ended})
 			}
 		}
 	}
@@ -236,7 +238,7 @@ func (s *sample) conditional(a *action, sets [][]*action) (chosen *expectation) 
 			if e.grade() != holds {
 				continue
 			}
-			without := brokenBy(e.seconds, all)
+			without := e.brokenBy(all)
 			if e.seen*without.broken >= 2*beyondChance*without.seen && (chosen == nil || e.seen > chosen.seen*11/10 || e.seen >= chosen.seen*9/10 && e.beats(chosen)) {
 				chosen = e
 			}
@@ -276,6 +278,7 @@ func (e *expectation) candidate() *candidate {
 	c := newCandidate(deadlineForm, e.action, e.key, e.tally)
 	c.Expect = namesOf(e.expect)
 	c.Within, c.opens, c.limit, c.old = e.limit.String(), e.opens, e.seconds, e.tally
+	c.patience = e.patience
 	says := "after %s, " + plainList(c.Expect, "or") + " follows within " + c.Within
 	if e.due != nil {
 		c.due = e.due

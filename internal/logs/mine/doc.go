@@ -24,6 +24,7 @@
 // # What was not seen
 //
 // The totals of an adopted instance speak neither for nor against a rule, unless its past has them. The steps of a past have no order,
-// so they support only rules that need none. An instance that is younger than a deadline does not refute it, and a deadline needs
-// enough instances that are older: so it is never longer than the observation.
+// so they support only rules that need none. An instance that is younger than a deadline refutes it only if it has given up: it
+// has ended, or is one of several that have outlasted every wait. A deadline needs enough instances that are older, so it is never longer
+// than the observation.
 package mine

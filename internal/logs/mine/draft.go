@@ -31,7 +31,7 @@ type Draft struct {
 	Spec *spec.Specification
 	// Text is the YAML of Spec, with comments.
 	Text []byte
-	// HeldOut is the promise about future instances. Sureness is only about transitions, and counts steps.
+	// HeldOut is the promise about other instances. Sureness is only about transitions, and counts steps.
 	HeldOut  HeldOut
 	Sureness Sureness
 	// Rare has the transitions that may be bugs, the rarest first.

@@ -145,7 +145,7 @@ func TestHeldOutInstancesShowWhatADraftWillFlag(t *testing.T) {
 			s.step("paint", "painted", 0, "colour", "red")
 		}
 	})
-	says(t, mined(t, text), "expect about 2% of future instances to be flagged: a draft of the other instances flagged 2 of 100 held-out instances")
+	says(t, mined(t, text), "expect about 2% of instances to be flagged: a draft of the other instances flagged 2 of 100 held-out instances")
 	d, err := FromLog(t.Context(), open(t, text), LogOptions{Name: "x"})
 	if err != nil || d.HeldOut != (HeldOut{100, 1}) {
 		t.Errorf("without rules: %+v, %v", d, err)

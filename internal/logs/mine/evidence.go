@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/logs/eventlog"
@@ -43,6 +44,7 @@ func (c *candidate) settle(parts []*evidence) {
 type hearing struct {
 	judge   *logcheck.Judge
 	initial string
+	endings map[arrival]bool
 	// list has the rules in the order of the specification, and then the timeouts. evidence has an element for each.
 	list     []*candidate
 	evidence []*evidence
@@ -66,7 +68,7 @@ func (k *checker) newHearing(list []*candidate) (*hearing, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &hearing{judge: judge, initial: k.initial, list: list, passed: make([]uint64, len(def.Rules)), read: fields{}}
+	h := &hearing{judge: judge, initial: k.initial, endings: k.endings, list: list, passed: make([]uint64, len(def.Rules)), read: fields{}}
 	for _, c := range list {
 		h.evidence = append(h.evidence, &evidence{})
 		h.ofBeginnings = h.ofBeginnings || slices.Contains(c.Actions, spec.Initialisation)
@@ -132,14 +134,15 @@ func (h *hearing) hear(in *Instance) []logcheck.Finding {
 				exception = found
 			}
 		}
+		since := absent
 		switch {
 		case c.State != "":
 			before := len(e.waits)
-			e.waits = c.appendStays(e.waits, &in.Plan, cmp.Or(in.Start.State, h.initial))
+			e.waits, since = c.appendStays(e.waits, &in.Plan, cmp.Or(in.Start.State, h.initial))
 			held = len(e.waits) > before
 		case c.Require == "":
-			if held || exception != nil {
-				e.waits = c.appendWaits(e.waits, &in.Plan, h.read)
+			if held || exception != nil || c.mayOpen(&in.Plan, h.read) {
+				e.waits, since = c.appendWaits(e.waits, &in.Plan, h.read)
 			}
 		case c.after != "":
 			held = held && c.comesAfter(&in.Plan, h.read)
@@ -150,6 +153,9 @@ func (h *hearing) hear(in *Instance) []logcheck.Finding {
 			if !c.readsState { // nobody knows in which state a child row was written
 				addRows(children)
 			}
+		}
+		if exception == nil && !unchecked {
+			exception = h.givenUp(c, in, since)
 		}
 		switch {
 		case exception != nil:
@@ -219,24 +225,42 @@ func (c *candidate) isCheckedInPast(p *logcheck.Plan) bool {
 }
 
 // appendStays appends how long an instance was in the state of a timeout, each time that it left. It begins in state.
-func (c *candidate) appendStays(waits []float64, p *logcheck.Plan, state string) []float64 {
-	since := p.Start.Time
+// If it is still there, since is when it came, and else absent.
+func (c *candidate) appendStays(waits []float64, p *logcheck.Plan, state string) (_ []float64, since float64) {
+	entered := p.Start.Time
 	for i, st := range p.Steps {
 		if st.To == state {
 			continue
 		}
 		at := p.EventOf(i).Time
-		if state == c.State && (i > 0 || !at.Equal(since)) { // else only this step shows that the instance exists
-			waits = appendWait(waits, seconds(since), seconds(at))
+		if state == c.State && (i > 0 || !at.Equal(entered)) { // else only this step shows that the instance exists
+			waits = appendWait(waits, seconds(entered), seconds(at))
 		}
 		state = st.To
-		since = at
+		entered = at
 	}
-	return waits
+	if state != c.State {
+		return waits, absent
+	}
+	return waits, seconds(entered)
 }
 
-// appendWaits appends how long an instance waited for the steps that a deadline expects, and that came.
-func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan, read fields) []float64 {
+// mayOpen reports whether the metadata of an instance meets the condition of a mined deadline.
+func (c *candidate) mayOpen(p *logcheck.Plan, read fields) bool {
+	if c.opens == nil || c.opens.field == nil {
+		return c.hint == nil
+	}
+	f := c.opens.field
+	text := read.read(f.name, p.Meta[f.name])
+	if f.kind == boolType {
+		text = strings.ToLower(text)
+	}
+	return text == c.opens.value
+}
+
+// appendWaits appends how long an instance waited for the steps that a deadline expects, and that came. since is when the oldest open
+// wait began, and absent if there is none.
+func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan, read fields) (_ []float64, since float64) {
 	open := map[string]float64{}
 	if slices.Contains(c.Actions, spec.Initialisation) {
 		open[""] = seconds(p.Start.Time)
@@ -261,7 +285,11 @@ func (c *candidate) appendWaits(waits []float64, p *logcheck.Plan, read fields) 
 			open[key] = at
 		}
 	}
-	return waits
+	since = absent
+	for _, from := range open {
+		since = min(since, from)
+	}
+	return waits, since
 }
 
 // appendWait appends a wait whose ends are known. A step before its due time has not waited.

@@ -10,6 +10,8 @@ import (
 type graph struct {
 	initial           string
 	leaving, byAction map[string][]spec.Transition
+	// endings has the steps after which few instances go on.
+	endings map[arrival]bool
 }
 
 func newGraph(s *spec.Specification) graph {
@@ -58,23 +60,30 @@ func (g graph) needs(action, earlier string) bool {
 	return !g.enables(g.reach([]string{g.initial}, earlier), action)
 }
 
+// ends reports whether a transition leads to a state in which most instances then stay.
+func (g graph) ends(t spec.Transition) bool {
+	return t.From != t.To && g.endings[arrival{t.Action, t.To}]
+}
+
 // exits returns the actions by which an instance can leave the way from an action to some expected ones for good, as by a cancellation.
+// An ending is an exit even if a few instances were reopened after it.
 // There are none if an expected action keeps the state, since the transitions then do not say whether it may be skipped.
 func (g graph) exits(action string, expected []string) []string {
+	waiting := g.reach(g.targets(action), expected...)
 	hopeful := map[string]bool{}
+	keepsHope := func(t spec.Transition) bool { return hopeful[t.To] && !g.ends(t) }
 	for _, name := range expected {
 		for _, t := range g.byAction[name] {
-			if t.From == t.To {
+			if t.From == t.To && waiting[t.From] {
 				return nil
 			}
 			hopeful[t.From] = true
 		}
 	}
-	waiting := g.reach(g.targets(action), expected...)
 	for known := 0; known < len(hopeful); {
 		known = len(hopeful)
 		for state := range waiting {
-			if slices.ContainsFunc(g.leaving[state], func(t spec.Transition) bool { return hopeful[t.To] }) {
+			if slices.ContainsFunc(g.leaving[state], keepsHope) {
 				hopeful[state] = true
 			}
 		}
@@ -83,7 +92,7 @@ func (g graph) exits(action string, expected []string) []string {
 	for state := range waiting {
 		for _, t := range g.leaving[state] {
 			isOther := t.Action != action && !slices.Contains(expected, t.Action)
-			if isOther && hopeful[state] && !hopeful[t.To] {
+			if isOther && hopeful[state] && !keepsHope(t) {
 				exits = append(exits, t.Action)
 			}
 		}

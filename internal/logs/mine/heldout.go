@@ -30,7 +30,7 @@ type HeldOut struct {
 // Promises reports whether there were enough instances for Share to mean something.
 func (h HeldOut) Promises() bool { return h.Instances >= minHeldOut }
 
-// Share returns the share of future instances that are expected to be flagged, above 0 and at most 1. If none was flagged, it is
+// Share returns the share of instances that are expected to be flagged, above 0 and at most 1. If none was flagged, it is
 // the upper bound at a confidence of 95%. Without a promise it is 1.
 func (h HeldOut) Share() float64 {
 	switch {
@@ -44,7 +44,7 @@ func (h HeldOut) Share() float64 {
 
 // String returns the promise and its reason, as a sentence without a full stop.
 func (h HeldOut) String() string {
-	const promise = "expect %s %s of future instances to be flagged: a draft of the other instances flagged %d of %s"
+	const promise = "expect %s %s of instances to be flagged: a draft of the other instances flagged %d of %s"
 	if !h.Promises() {
 		return fmt.Sprintf("too little data to say how many instances will be flagged: %s took a step, and %d are needed", wording.Count(h.Instances, "instance"), minHeldOut)
 	}

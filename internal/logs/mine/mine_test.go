@@ -366,10 +366,10 @@ func TestFewInstances(t *testing.T) {
 
 func TestSureness(t *testing.T) {
 	for want, counts := range map[string][]int64{
-		"expect about 0.67% of future steps to be new: 2 transitions were seen only once in 300 steps":  {1, 296, 2, 1},
-		"expect about 100% of future steps to be new: 1 transition was seen only once in 1 step":        {1},
-		"expect under 0.05% of future steps to be new: no transition was seen only once in 2,000 steps": {2000},
-		"no transition was seen, so expect every step to be new":                                        nil,
+		"expect about 0.67% of steps to be new: 2 transitions were seen only once in 300 steps":  {1, 296, 2, 1},
+		"expect about 100% of steps to be new: 1 transition was seen only once in 1 step":        {1},
+		"expect under 0.05% of steps to be new: no transition was seen only once in 2,000 steps": {2000},
+		"no transition was seen, so expect every step to be new":                                 nil,
 	} {
 		traffic := Traffic{Uses: map[spec.Transition]Use{}}
 		for i, n := range counts {

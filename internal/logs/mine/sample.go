@@ -48,6 +48,8 @@ type instance struct {
 	state       string
 	// begin and until are in seconds, and NaN without times.
 	begin, until float64
+	// cut is set if steps lacks the later ones, and ended if the last step is an ending.
+	cut, ended bool
 }
 
 // knows reports whether the totals of an action are known.
@@ -114,6 +116,7 @@ func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
 	for i := range picked {
 		s.add(&picked[i], actions)
 	}
+	s.findEndings()
 	metas := map[*field]int{}
 	for _, in := range s.instances {
 		for _, c := range in.meta {
@@ -206,7 +209,7 @@ func (s *sample) add(seen *Instance, actions map[string]*action) {
 	before := in.begin
 	for i, st := range seen.Steps {
 		if st.From != "" || i == firstSteps {
-			in.until = before
+			in.until, in.cut = before, true
 			break
 		}
 		at := seconds(seen.EventOf(i).Time)

@@ -22,7 +22,7 @@ func (t *Traffic) sureness() (s Sureness) {
 	return s
 }
 
-// NewShare returns the share of future steps that are expected to take a new transition, from 0 to 1. It is the estimate of Good
+// NewShare returns the share of steps that are expected to take a new transition, from 0 to 1. It is the estimate of Good
 // and Turing: the share of the steps that were new when all others were known. Since no observation rules out a new step, it is never 0.
 func (s Sureness) NewShare() float64 {
 	if s.Once == 0 {
@@ -39,9 +39,9 @@ func (s Sureness) String() string {
 		if s.Steps == 0 {
 			return "no transition was seen, so expect every step to be new"
 		}
-		return fmt.Sprintf("expect under %s of future steps to be new: no transition was seen only once in %s", percent(1/float64(s.Steps)), steps)
+		return fmt.Sprintf("expect under %s of steps to be new: no transition was seen only once in %s", percent(1/float64(s.Steps)), steps)
 	case 1:
-		return fmt.Sprintf("expect about %s of future steps to be new: 1 transition was seen only once in %s", percent(s.NewShare()), steps)
+		return fmt.Sprintf("expect about %s of steps to be new: 1 transition was seen only once in %s", percent(s.NewShare()), steps)
 	}
-	return fmt.Sprintf("expect about %s of future steps to be new: %s were seen only once in %s", percent(s.NewShare()), wording.Count(uint64(s.Once), "transition"), steps)
+	return fmt.Sprintf("expect about %s of steps to be new: %s were seen only once in %s", percent(s.NewShare()), wording.Count(uint64(s.Once), "transition"), steps)
 }

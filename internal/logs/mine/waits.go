@@ -48,13 +48,17 @@ type wait struct {
 	// until is when the step came, and end when the observation of the instance ended.
 	until, end float64
 	met        bool
+	// ended is set if the instance has ended.
+	ended bool
 }
 
-// limit is how long a wait may take, with the instances that are old enough to have broken it.
+// limit is how long a wait may take, with the instances that are old enough to have broken it, or have given up.
 type limit struct {
 	seconds float64
 	// usual is the median of the waits.
 	usual float64
+	// patience is the result of patienceOf.
+	patience float64
 	tally
 }
 
@@ -85,15 +89,18 @@ func (s *sample) limitOf(waits []wait) (l limit) {
 	if l.seconds, l.usual = of(lengths[last]), lengths[len(lengths)/2]; l.seconds > maxLimit.Seconds() {
 		return limit{}
 	}
-	l.tally = brokenBy(l.seconds, waits)
+	l.patience = patienceOf(max(shortestLimit, margin*s.tick, lengths[last]), waits)
+	l.tally = l.brokenBy(waits)
 	return l
 }
 
-// brokenBy counts the instances that are old enough to have broken a limit, and those that did.
-func brokenBy(seconds float64, waits []wait) (t tally) {
+// brokenBy counts the instances that are old enough to have broken a limit, and those that did. One that has given up breaks it at any age.
+func (l limit) brokenBy(waits []wait) (t tally) {
 	for _, w := range waits {
-		if w.from+seconds <= w.end && !math.IsNaN(w.until) {
-			t.add(w.instance, w.met && w.until-w.from <= seconds)
+		isOld := w.from+l.seconds <= w.end && !math.IsNaN(w.until)
+		hasGivenUp := !w.met && (w.ended || w.end-w.from > l.patience)
+		if isOld || hasGivenUp {
+			t.add(w.instance, w.met && w.until-w.from <= l.seconds)
 		}
 	}
 	return t
@@ -132,17 +139,17 @@ func (s *sample) timeouts() (found []*candidate) {
 				continue
 			}
 			if i > 0 || st.time != since { // else only this step shows that the instance exists
-				stays[state] = append(stays[state], wait{n, since, st.time, in.until, true})
+				stays[state] = append(stays[state], wait{instance: n, from: since, until: st.time, end: in.until, met: true})
 			}
 			state, since = st.state, st.time
 		}
-		stays[state] = append(stays[state], wait{instance: n, from: since, end: in.until})
+		stays[state] = append(stays[state], wait{instance: n, from: since, end: in.until, ended: in.ended})
 	}
 	for _, state := range slices.Sorted(maps.Keys(stays)) {
 		if l := s.limitOf(stays[state]); l.grade() != refuted {
 			c := &candidate{form: timeoutForm, about: state, says: "An instance leaves " + plain(state) + " within " + l.String() + "."}
 			c.State, c.Timeout, c.Support, c.Broken = state, time.Duration(l.seconds)*time.Second, l.seen-l.broken, l.broken
-			c.old = l.tally
+			c.old, c.patience = l.tally, l.patience
 			found = append(found, c)
 		}
 	}

@@ -36,7 +36,7 @@ step is checked from the first one.
 
 Each transition has its count. One that at most 1 in 200 instances took is marked as rare,
 with an example, since it may be a bug. In a small log, one or two instances are rare too.
-From 50 instances on, a note says which share of future instances the draft is expected to
+From 50 instances on, a note says which share of instances the draft is expected to
 flag. For that, each instance is judged by the transitions of all others. With --rules, a
 random fifth of the instances, at most 2,000, is also judged by rules mined without them.
 
