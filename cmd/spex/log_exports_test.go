@@ -63,6 +63,18 @@ a,return,2015-06-02T01:00:00Z,2015-06-02,2015-07-01T08:00:00Z,2014-01-01T08:00:0
 	s.says("log check log hire.yaml --fail-on-unchecked", 0)
 }
 
+func TestTheTimeOfACopyIsNoRival(t *testing.T) {
+	s := hireSession(t, hireDeadline)
+	const rows = "\na,charge,2015-06-01T23:00:00Z,2015-06-01T23:30:00Z\na,return,2015-06-02T01:00:00Z,2015-06-02T23:30:00Z\n"
+	for _, column := range []string{"_airbyte_emitted_at", "_sdc_batched_at", "LoadedAt", "ingestion_time", "etl_ts", "synced_at"} {
+		s.write("log", "order_id,action,created_at,"+column+rows)
+		s.says("log check log hire.yaml --fail-on-unchecked", 0, "!"+column)
+		s.says("log info log", 0, "!may also be the time")
+	}
+	s.write("log", "order_id,action,created_at,booked"+rows)
+	s.says("log check log hire.yaml --fail-on-unchecked", 1, "could be the time")
+}
+
 func TestRivalTimesInOtherForms(t *testing.T) {
 	s := hireSession(t, hireDeadline)
 	const check = "log check log hire.yaml --fail-on-unchecked "
@@ -334,8 +346,9 @@ func TestMinedExports(t *testing.T) {
 			log += fmt.Sprintf(row, "return", tc.empty)
 		}
 		s.write("log.csv", log)
-		s.says("spec discover log.csv --name mined --rules", 0, "-sum.credit", "== meta.place", "!return has its")
-		s.says("spec discover log.csv --name mined --rules --out mined.yaml", 0)
+		s.says("spec discover log.csv --name mined --rules", 0, "-sum.credit", "!== meta.place", "--all-rules")
+		s.says("spec discover log.csv --name mined --all-rules", 0, "-sum.credit", "== meta.place", "!return has its")
+		s.says("spec discover log.csv --name mined --all-rules --out mined.yaml", 0)
 		s.says("log check log.csv mined.yaml --fail-on-unchecked", 0, "60 of 60 cases")
 		if err := os.Remove("mined.yaml"); err != nil {
 			t.Fatal(err)

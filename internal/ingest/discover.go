@@ -44,6 +44,8 @@ type Discovery struct {
 	notation eventlog.Notation
 	// Advice may be set until the draft is made.
 	Advice Advice
+	// AllRules is that of mine.Seen, and may also be set until then.
+	AllRules bool
 	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
 	// from than their instance was in, which no specification allows.
 	Steps, Untracked, Missed int64

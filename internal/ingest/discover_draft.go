@@ -49,7 +49,7 @@ func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Pro
 	if d.kept != nil {
 		seen = &mine.Seen{
 			Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
-			Advice: d.Advice.Advice,
+			Advice: d.Advice.Advice, AllRules: d.AllRules,
 		}
 	}
 	draft, err := mine.NewDraft(ctx, s, &d.traffic, seen)

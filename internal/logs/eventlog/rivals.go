@@ -64,8 +64,13 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 // plannedTimes has words in the names of times at which something is yet to happen.
 var plannedTimes = words("due deadline expires expiry expiration exp until planned scheduled expected estimated eta next promised available")
 
-func (s *tableSource) isPlanned(at int) bool {
-	return slices.ContainsFunc(nameWords(s.header[at]), func(word string) bool { return plannedTimes[word] })
+// loadTimes has words in the names of times at which a row was copied, as into a warehouse.
+var loadTimes = words("sync synced load loaded ingest ingested ingestion extract extracted extraction imported exported replicated " +
+	"etl elt dwh fivetran airbyte sdc dbt dlt hevo peerdb partitiontime")
+
+// isOtherTime reports whether the name of a column says that it has a planned time, or the time of a copy.
+func (s *tableSource) isOtherTime(at int) bool {
+	return slices.ContainsFunc(nameWords(s.header[at]), func(word string) bool { return plannedTimes[word] || loadTimes[word] })
 }
 
 // noteUnreadRival tells about a column whose values look like times, and cannot be read. No result can be compared with it.
@@ -85,7 +90,7 @@ func (s *tableSource) noteUnreadRival(rows [][]string, at int) {
 			why = notATime(text, trouble)
 		}
 	}
-	if 2*unread > len(rows) && s.soundsLikeTime(at) && !s.isPlanned(at) {
+	if 2*unread > len(rows) && s.soundsLikeTime(at) && !s.isOtherTime(at) {
 		s.log.notes.say("%q may also be the time of the events, and was not compared with %q: %v", s.header[at], s.cols.Timestamp, why)
 	}
 }
@@ -113,7 +118,7 @@ func (s *tableSource) mayBeEventTime(rows [][]string, r *rival) bool {
 	isCoarser := r.clockAt < 0 && hasDays(rows, at) && s.refines(rows, s.timeAt, at)
 	wrapper := s.wrapperColumns()
 	isArrival := slices.Contains(wrapper, at) && !slices.Contains(wrapper, s.timeAt) && s.soundsLikeTime(s.timeAt)
-	return s.isPlanned(s.timeAt) || !(s.isPlanned(at) || isCoarser || isArrival)
+	return s.isOtherTime(s.timeAt) || !(s.isOtherTime(at) || isCoarser || isArrival)
 }
 
 // compareRivals notes which columns have several values in the case n. chosen is the time of the row.

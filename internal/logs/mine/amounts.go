@@ -2,6 +2,7 @@ package mine
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 )
@@ -174,6 +175,21 @@ func (t *table) balances(sides []side) (found []*candidate) {
 	return found
 }
 
+// carryForward rewrites the rule of a running total, so that it compares a step only with the one before. With the sum, one wrong
+// total would make every later step deviate too. Existing rows have no order, and so need the sum.
+func (c *comparison) carryForward(r *candidate) {
+	a, added, total := c.table.action, c.left.second, c.right.first
+	if slices.ContainsFunc(a.instances, func(in *instance) bool { return in.adopted }) {
+		return
+	}
+	operator, words := "+", "plus"
+	if added.negated != total.negated {
+		operator, words = "-", "minus"
+	}
+	r.Require = fmt.Sprintf("%s == (%s > 0 ? %s : 0) %s %s", total, path("count", a.name), path("last", a.name, r.about), operator, added)
+	r.says = forEach(c.table.key, "the "+plain(r.about)+" of %s is the one before it, or else 0, "+words+" its "+plain(added.field.name)+".")
+}
+
 func (c *comparison) candidate() *candidate {
 	noun := c.left.first.noun()
 	form, operator, says := equalForm, " == ", "the "+noun+" of %s equals "+c.right.words()+"."
@@ -199,6 +215,7 @@ func (c *comparison) candidate() *candidate {
 	r.loose = c.isLoose()
 	if c.left.second != nil && !c.bound {
 		r.about = c.right.first.field.name
+		c.carryForward(r)
 	}
 	if b := c.right.first.action; b != nil && c.right.second == nil && c.exact+c.broken >= c.seen && !c.liveOnly {
 		r.earlier = []string{b.name}

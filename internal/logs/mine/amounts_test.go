@@ -1,7 +1,6 @@
 package mine
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
@@ -26,7 +25,7 @@ func TestLevelsAreComparedAndNeverSummed(t *testing.T) {
 			}
 		}
 	}))
-	has(t, d.Rules, `pay: data.owed == 0 when state == "settled"`, "open,pay,print,remind: data.settled <= meta.bill",
+	has(t, d.Rules, `pay: data.owed == 0 when state == "settled"`, "open,pay,print,remind: data.owed <= meta.bill && data.settled <= meta.bill",
 		"pay: sum.pay.cash + data.cash <= meta.bill")
 	for _, action := range d.Spec.Actions() {
 		has(t, everything(d), "-sum."+action+".owed", "-sum."+action+".settled")
@@ -76,9 +75,7 @@ func TestSumsByKindAndWithEitherSign(t *testing.T) {
 	has(t, ledger("book", "book", -1).Rules, "book: sum.book.amount + data.amount >= 0")
 	d := ledger("book", "book", 1)
 	has(t, d.Rules, "book: sum.book.amount + data.amount <= meta.price per kind")
-	if len(d.Notes) != 1 || !strings.Contains(d.Notes[0], `of "out" never exceeds that of "in"`) {
-		t.Error(d.Notes)
-	}
+	says(t, d, "with the kind out never exceeds that with in")
 }
 
 // A payment sets the counter back, so that its values recur and it is no ordinal.

@@ -165,10 +165,14 @@ var (
 	reserved   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
 )
 
+func isIdentifier(name string) bool {
+	return identifier.MatchString(name) && !slices.Contains(reserved, name)
+}
+
 // path writes an operand such as sum.pay.amount.
 func path(root string, names ...string) string {
 	for _, name := range names {
-		if identifier.MatchString(name) && !slices.Contains(reserved, name) {
+		if isIdentifier(name) {
 			root += "." + name
 		} else {
 			root += "[" + strconv.Quote(name) + "]"

@@ -9,7 +9,8 @@
 // are to be proposed on all instances. Every exception in a Draft is its result. The judge is spared the instances that a screen passes.
 // The screen runs the same compiled rules with exact values, and leaves every instance with a fault or a doubt to the judge.
 //
-// All that holds is proposed. To fit the limits of a specification, conditions on the same steps are joined, and the rest is named.
+// A mined rule must earn its place, unless Seen.AllRules is set: see worthy. Rules that say the same of several columns are joined.
+// To fit the limits of a specification, conditions on the same steps are joined, and the rest is named.
 //
 // # The promise
 //

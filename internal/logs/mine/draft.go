@@ -45,6 +45,8 @@ type Draft struct {
 	Instances int
 	// Unfit counts the rules that are not even comments, since a specification cannot have them.
 	Unfit int
+	// LeftOut counts the mined rules that add too little, and so need Seen.AllRules.
+	LeftOut int
 	// Notes say what could not be used or checked.
 	Notes []string
 }
@@ -99,6 +101,8 @@ type Seen struct {
 	// Notation says how times and amounts are written.
 	Notation eventlog.Notation
 	Advice   Advice
+	// AllRules also asks for the mined rules that catch no plausible fault which the others miss.
+	AllRules bool
 	// Progress may be nil.
 	Progress *Progress
 	// mayHave, unless it is nil, is a quick test whether an instance has an action that passes a test.
@@ -210,6 +214,7 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 		traffic.forbid(e)
 	}
 	d.Instances = seen.Count
+	d.LeftOut = k.leftOut
 	for _, c := range k.unfit {
 		if c.Hinted || c.grade() == holds {
 			d.Unfit++
@@ -226,9 +231,6 @@ func (d *Draft) addRules(ctx context.Context, traffic *Traffic, seen Seen) error
 		d.notef("%s could not be checked to the end, such as %q: %s", wording.Count(len(refused), "instance"), refused[0].ID, refused[0].Reason)
 	}
 	d.noteLeft(left)
-	if !seen.Advice.OnlyTimes {
-		d.Notes = append(d.Notes, k.limitsAcrossKinds()...)
-	}
 	implied := k.impliedTimeouts(proposed)
 	proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return slices.Contains(implied, c) })
 	others := only(found, func(c *candidate) bool { return c.grade() == nearly }, true)
@@ -267,8 +269,12 @@ func (s *sample) candidates(onlyTimes bool) []*candidate {
 		return s.withoutImplied(times)
 	}
 	for _, a := range frequent {
-		conditions = slices.Concat(conditions, s.amounts(a), s.neverRaised(a), s.sameValues(a), s.onlyFor(a))
+		conditions = slices.Concat(conditions, s.amounts(a), a.limitsAcrossKinds(), s.neverRaised(a), s.sameValues(a), s.onlyFor(a))
 	}
 	found := s.withoutImplied(slices.Concat(conditions, s.earlierSteps(), s.rowRules(), times))
-	return slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())
+	found = slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())
+	if s.allRules {
+		return found
+	}
+	return s.worthy(found)
 }

@@ -44,7 +44,7 @@ func TestAllThatHeldIsOnOrNamed(t *testing.T) {
 func TestWideRows(t *testing.T) {
 	columns := strings.Fields("a b c d e f g h i j k l m n o p q r")
 	wide := func(perStep int) *Draft {
-		return mined(t, logOf(40, strings.Join(columns, " ")+" essay", func(s *story) {
+		return minedAll(t, logOf(40, strings.Join(columns, " ")+" essay", func(s *story) {
 			for part := range slices.Chunk(columns, perStep) {
 				values := []any{"essay", strings.Repeat("x", 2000)}
 				for _, column := range part {
@@ -65,7 +65,7 @@ func TestAFailingConditionLeavesItsJoinedRule(t *testing.T) {
 	const cases = sampleInstances + 100
 	var picked sample
 	picked.pick(Seen{Count: cases, Instance: func(int) Instance { return Instance{} }}, nil)
-	d := mined(t, logOf(cases, "door key", func(s *story) {
+	d := minedAll(t, logOf(cases, "door key", func(s *story) {
 		if slices.Contains(picked.chosen, s.n) {
 			s.step("lock", "locked", 0, "door", "front", "key", "brass")
 		} else {
@@ -145,7 +145,7 @@ func TestHeldOutInstancesShowWhatADraftWillFlag(t *testing.T) {
 			s.step("paint", "painted", 0, "colour", "red")
 		}
 	})
-	says(t, mined(t, text), "expect about 2% of instances to be flagged: a draft of the other instances flagged 2 of 100 held-out instances")
+	says(t, minedAll(t, text), "expect about 2% of instances to be flagged: a draft of the other instances flagged 2 of 100 held-out instances")
 	d, err := FromLog(t.Context(), open(t, text), LogOptions{Name: "x"})
 	if err != nil || d.HeldOut != (HeldOut{100, 1}) {
 		t.Errorf("without rules: %+v, %v", d, err)
@@ -180,7 +180,8 @@ func TestEveryDraftPassesItsOwnLog(t *testing.T) {
 		oneIn := rapid.SampledFrom([]int{30, 200, 1000, 100_000}).Draw(t, "one fault in")
 		oldState := rapid.SampledFrom([]string{"old_state", "remark"}).Draw(t, "last column")
 		seed := rapid.Uint64().Draw(t, "seed")
-		mined(t, logOf(rapid.IntRange(35, 55).Draw(t, "cases"), strings.Join(columns, " ")+" "+oldState, func(s *story) {
+		allRules := rapid.Bool().Draw(t, "all rules")
+		minedWith(t, logOf(rapid.IntRange(35, 55).Draw(t, "cases"), strings.Join(columns, " ")+" "+oldState, func(s *story) {
 			s.Rand = rand.New(rand.NewPCG(seed, uint64(s.n)))
 			s.state = "new"
 			numbers := slices.Repeat([]int{1 + s.IntN(200)}, len(columns))
@@ -202,13 +203,13 @@ func TestEveryDraftPassesItsOwnLog(t *testing.T) {
 				}
 				s.step(step[0], step[1], time.Minute, values...)
 			}
-		}))
+		}), allRules)
 	})
 }
 
 // The first step with a key has no earlier step to be compared with, so it is no evidence.
 func TestSupportNeedsAnEarlierStepWithTheSameKey(t *testing.T) {
-	d := mined(t, logOf(300, "kind amount", func(s *story) {
+	d := minedAll(t, logOf(300, "kind amount", func(s *story) {
 		half := 100 + s.IntN(800)
 		s.step("book", "open", time.Minute, "kind", "charge", "amount", 2*half)
 		for range s.n % 3 {

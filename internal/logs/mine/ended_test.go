@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// claims tells of claims that are inspected, a few after two days. Of the last 90, those that skip are paid without that.
+// claims tells of claims that are inspected, a few after two days. Of the last 90, those that skip end without that.
 func claims(reopened int, skips func(n int) bool) func(*story) {
 	return func(s *story) {
 		s.step("file", "open", 0)
@@ -19,11 +19,12 @@ func claims(reopened int, skips func(n int) bool) func(*story) {
 			}
 			s.step("inspect", "", 10*time.Minute)
 		}
-		s.step("pay", "paid", 10*time.Minute)
+		outcome := []string{"pay", "refuse", "pass on"}[s.n%3]
+		s.step(outcome, "done", 10*time.Minute)
 		if s.n < reopened {
 			s.step("reopen", "open", time.Hour)
 			s.step("inspect", "", time.Minute)
-			s.step("pay", "paid", time.Minute)
+			s.step(outcome, "done", time.Minute)
 		}
 	}
 }
@@ -36,7 +37,7 @@ func TestYoungInstancesThatEndedRefuteADeadline(t *testing.T) {
 
 		d := mined(t, logOf(400, "none", claims(reopened, func(n int) bool { return n == 397 })))
 		has(t, d.Others, deadline+" !c397")
-		says(t, d, `"c397" has ended with "pay"`)
+		says(t, d, `"c397" has ended with "refuse"`)
 	}
 }
 

@@ -43,6 +43,9 @@ func (k *checker) fit(found []*candidate) (proposed, left []*candidate) {
 	list = k.shrunk(list, 0, maxJoined, func(a, b *candidate) bool {
 		return a.form == b.form && (a.form == presenceForm || a.form == unchangedForm)
 	})
+	if !k.allRules {
+		list = k.shrunk(list, 0, 2*maxJoined, (*candidate).movesWith)
+	}
 	mined := func(a, b *candidate) bool { return !a.Hinted && !b.Hinted }
 	list = k.shrunk(list, spec.MaxRules, maxJoined, func(a, b *candidate) bool { return mined(a, b) && a.form == b.form })
 	list = k.shrunk(list, spec.MaxRules, 2*maxJoined, mined)
@@ -112,7 +115,7 @@ func (k *checker) join(parts []*candidate) *candidate {
 		if strings.Contains(part.Require, "||") {
 			conditions = append(conditions, "("+part.Require+")")
 		} else {
-			conditions = append(conditions, part.Require)
+			conditions = append(conditions, part.withoutGuardOf(conditions))
 		}
 		c.fields = append(c.fields, part.fields...)
 		c.readsState = c.readsState || part.readsState
@@ -131,6 +134,18 @@ func (k *checker) join(parts []*candidate) *candidate {
 	}
 	k.joined[key] = c
 	return c
+}
+
+// withoutGuardOf returns the condition of a mined rule, without its test for an earlier step if other conditions begin with that test.
+func (c *candidate) withoutGuardOf(conditions []string) string {
+	if c.earlier == nil {
+		return c.Require
+	}
+	guard := path("count", c.earlier[0]) + " > 0 && "
+	if slices.ContainsFunc(conditions, func(text string) bool { return strings.HasPrefix(text, guard) }) {
+		return strings.TrimPrefix(c.Require, guard)
+	}
+	return c.Require
 }
 
 // widths has for each activity of a log the fields of its events, each with the bytes of its longest value. A check of the log gives

@@ -3,6 +3,7 @@ package mine
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -11,38 +12,50 @@ type formula func(step int) exact
 
 // translate sets the formulas of a rule from its compiled program. It reports whether the screen knows all of the program.
 func (s *screen) translate(r *screenedRule, program []*typesv1.Instruction) bool {
-	var stack []formula
+	switch list := s.formulas(program, r.per); len(list) {
+	case 0:
+		return false
+	case 1:
+		r.when, r.value = func(int) exact { return yes }, list[0]
+	default:
+		r.when, r.value = list[0], list[1]
+	}
+	return true
+}
+
+// formulas returns the formula of a program, after that of its when if it has one. It returns nil if the screen does not know all of it.
+func (s *screen) formulas(program []*typesv1.Instruction, per key) (stack []formula) {
 	for i, in := range program {
 		var f formula
 		top := len(stack) - 1
 		switch in.Op {
 		case "when":
-			r.when, r.value = stack[0], stack[1]
-			return true
+			return stack
 		case "const", "data", "meta", "time", "state":
 			f = s.operand(in)
 		case "count", "sum", "last", "last_time":
-			f = s.total(in, r.per)
+			f = s.total(in, per)
 		case "has", "!", "neg", "in":
 			f, stack = s.unary(in, stack[top]), stack[:top]
 		case "&&", "||":
 			f, stack = logical(truthOf(in.Op == "||"), stack[top-1], stack[top]), stack[:top-1]
 		case "<", "<=", ">", ">=":
 			if right := program[i-1]; right.Type == textType || right.Op == "state" { // the numbers of texts have no order
-				return false
+				return nil
 			}
 			fallthrough
 		case "+", "-", "==", "!=":
 			f, stack = binary(in.Op, stack[top-1], stack[top]), stack[:top-1]
+		case "?:":
+			f, stack = either(stack[top-2], stack[top-1], stack[top]), stack[:top-2]
 		}
 		if f == nil {
-			return false
+			return nil
 		}
 		s.needsTimes = s.needsTimes || in.Op == "time" || in.Op == "last_time"
 		stack = append(stack, f)
 	}
-	r.when, r.value = func(int) exact { return yes }, stack[0]
-	return true
+	return stack
 }
 
 // literals returns the literals of an instruction, or nil if the screen cannot read one.
@@ -80,15 +93,18 @@ func (s *screen) operand(in *typesv1.Instruction) formula {
 
 // total returns a formula that reads the earlier steps with an action and the same key.
 func (s *screen) total(in *typesv1.Instruction, per key) formula {
-	if len(in.Term) > 0 {
-		return nil
-	}
 	of := s.action(in.Action)
 	var read formula
-	switch in.Op {
-	case "count":
+	switch {
+	case len(in.Term) > 0:
+		term := s.formulas(rules.Instructions([]*typesv1.Instruction{in})[1:], nil) // the term follows its sum, in order
+		if term == nil {
+			return nil
+		}
+		read = term[0]
+	case in.Op == "count":
 		read = func(int) exact { return exact{whole: 1} }
-	case "last_time":
+	case in.Op == "last_time":
 		read = s.operand(&typesv1.Instruction{Op: "time"})
 	default:
 		read = s.operand(&typesv1.Instruction{Op: "data", Field: in.Field})
@@ -146,6 +162,19 @@ func logical(decides exact, x, y formula) formula {
 			return lacking
 		}
 		return b
+	}
+}
+
+// either returns c ? x : y.
+func either(c, x, y formula) formula {
+	return func(step int) exact {
+		switch c(step) {
+		case yes:
+			return x(step)
+		case no:
+			return y(step)
+		}
+		return lacking
 	}
 }
 

@@ -4,33 +4,49 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 )
 
 // maxKinds bounds the values of a field that may tell charges from refunds.
 const maxKinds = 6
 
-// limitsAcrossKinds returns a note for each action in which the total of one kind never exceeded that of another. No rule can say
-// that, since the totals of one key cannot read those of another.
-func (s *sample) limitsAcrossKinds() (notes []string) {
-	for _, a := range s.actions {
-		amounts := slices.DeleteFunc(slices.Clone(a.fields), func(f *field) bool { return !f.isAmount() || !f.addsUp() })
-		for _, key := range a.keys {
-			if !key.sorts() || len(key.values) > maxKinds {
-				continue
-			}
-			for _, f := range amounts {
-				if lesser, greater := a.limitedKind(key, f); lesser != "" {
-					notes = append(notes, fmt.Sprintf("in %q, the total %q of %q never exceeds that of %q, which a rule can say only of two actions: take the action from %q",
-						a.name, f.name, lesser, greater, key.name))
-				}
+// limitsAcrossKinds finds that the total of one kind of the steps never exceeds that of another, as with refunds and charges in one ledger.
+func (a *action) limitsAcrossKinds() (found []*candidate) {
+	amounts := slices.DeleteFunc(slices.Clone(a.fields), func(f *field) bool { return !f.isAmount() || !f.addsUp() })
+	for _, key := range a.keys {
+		if !key.sorts() || len(key.values) > maxKinds {
+			continue
+		}
+		for _, f := range amounts {
+			if c := a.limitedKind(key, f); c != nil {
+				found = append(found, c)
 			}
 		}
 	}
-	return notes
+	return found
 }
 
-// limitedKind returns two values of a key, if the total of the first never exceeds that of the second, and else "".
-func (a *action) limitedKind(key, f *field) (lesser, greater string) {
+// kindLimit returns the rule that the total of a field over the steps of one kind never exceeds that of another kind.
+func (a *action) kindLimit(key, f *field, lesser, greater string, t tally) *candidate {
+	is := func(kind string) string { return path("data", key.name) + " == " + literal(key, kind) }
+	name := a.name
+	if !isIdentifier(name) {
+		name = strconv.Quote(name)
+	}
+	amount := path("data", f.name)
+	total := func(kind string) string { return fmt.Sprintf("sum(%s, %s ? %s : 0)", name, is(kind), amount) }
+	c := newCandidate(boundForm, a, nil, t)
+	c.about = f.name
+	c.fields = []*field{key, f}
+	c.totals = true
+	c.When = is(lesser)
+	c.Require = total(lesser) + " + " + amount + " <= " + total(greater)
+	c.says = "The total " + plain(f.name) + " of %s with the " + plain(key.name) + " " + plain(lesser) + " never exceeds that with " + plain(greater) + "."
+	return c
+}
+
+// limitedKind returns the rule for two values of a key, if the total of the first never exceeds that of the second, and else nil.
+func (a *action) limitedKind(key, f *field) *candidate {
 	totals := map[string]*term{}
 	for _, kind := range key.values {
 		totals[kind] = &term{field: f, values: slices.Repeat([]float64{unknown}, len(a.instances))}
@@ -53,9 +69,9 @@ func (a *action) limitedKind(key, f *field) (lesser, greater string) {
 		for _, greater := range key.values {
 			c := comparison{table: t, left: side{first: totals[lesser]}, right: side{first: totals[greater]}, bound: true}
 			if c.run() {
-				return lesser, greater
+				return a.kindLimit(key, f, lesser, greater, c.tally)
 			}
 		}
 	}
-	return "", ""
+	return nil
 }

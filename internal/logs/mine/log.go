@@ -22,6 +22,8 @@ type LogOptions struct {
 	Name string
 	// Rules asks for rules and timeouts too. The fields below are for that.
 	Rules bool
+	// AllRules is that of Seen.
+	AllRules bool
 	// Reading is as for a check of the log.
 	Reading logcheck.Options
 	// Now is the latest time until which the log can be complete.
@@ -65,7 +67,8 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	kept.findCopied()
 	return NewDraft(ctx, s, traffic, &Seen{
 		Count: len(kept.cases), Instance: func(i int) Instance { return Instance{reading.Plan(kept.at(i)), end} },
-		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has, widths: kept.widths, long: kept.longFields(),
+		Notation: log.Notation(), AllRules: o.AllRules, Progress: o.Progress,
+		copied: kept.copied, mayHave: kept.has, widths: kept.widths, long: kept.longFields(),
 	})
 }
 

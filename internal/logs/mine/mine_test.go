@@ -72,10 +72,20 @@ func open(t tester, text string) *eventlog.Log {
 	return log
 }
 
-// mined returns the draft of a log. Its text must be its specification and pass lint, and a check of the log must find just its exceptions.
 func mined(t tester, text string) *Draft {
 	t.Helper()
-	d, err := FromLog(t.Context(), open(t, text), LogOptions{Name: "x", Rules: true, Now: began.AddDate(9, 0, 0)})
+	return minedWith(t, text, false)
+}
+
+func minedAll(t tester, text string) *Draft {
+	t.Helper()
+	return minedWith(t, text, true)
+}
+
+// minedWith returns the draft of a log. Its text must be its specification and pass lint, and a check of the log must find just its exceptions.
+func minedWith(t tester, text string, allRules bool) *Draft {
+	t.Helper()
+	d, err := FromLog(t.Context(), open(t, text), LogOptions{Name: "x", Rules: true, AllRules: allRules, Now: began.AddDate(9, 0, 0)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,6 +114,9 @@ func mined(t tester, text string) *Draft {
 	var found, named []string
 	if _, err := (logcheck.Job{Reading: reading, Cases: reading.Cases(), End: log.Latest, Each: func(r *logcheck.Result) error {
 		for _, f := range r.Findings {
+			if f.Kind == logcheck.Rivalled && !allRules { // a column that no rule reads may have the old states
+				continue
+			}
 			if f.Kind != logcheck.Unchecked {
 				found = append(found, f.Case+" "+f.Rule)
 			} else if !slices.ContainsFunc(d.Rules, func(r Rule) bool { return r.Name == f.Rule && r.Unchecked+r.Broken > 0 }) {

@@ -36,6 +36,9 @@ type sample struct {
 	ofSteps []*field
 	// tick is the shortest time between two steps that is not 0, in seconds.
 	tick float64
+	// allRules is that of Seen, and leftOut counts the candidates that worthy has left out.
+	allRules bool
+	leftOut  int
 }
 
 type instance struct {
@@ -105,7 +108,7 @@ func seconds(t time.Time) float64 {
 }
 
 func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
-	s := &sample{graph: newGraph(base), tick: math.Inf(1)}
+	s := &sample{graph: newGraph(base), tick: math.Inf(1), allRules: seen.AllRules}
 	picked := s.pick(seen, heldOut)
 	s.fields = fieldsOf(picked, seen)
 	actions := map[string]*action{}

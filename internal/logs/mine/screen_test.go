@@ -98,6 +98,8 @@ func TestScreenAgreesWithTheJudge(t *testing.T) {
 		rule(`action: [a, b], when: "state in ['shut']", require: "data.n == 0"`),
 		rule(`action: a, when: "data.k == state", require: "count.a == 0"`),
 		rule(`action: a, per: [k], require: "sum.a.n + data.n <= sum.b.m"`),
+		rule(`action: a, per: [k], require: "data.m == (count.a > 0 ? last.a.m : 0) + data.n"`),
+		rule(`action: a, when: "data.k == 'p'", require: "sum(a, data.k == 'p' ? data.n : 0) + data.n <= sum(a, data.ok ? data.m : 0)"`),
 		rule(`action: b, per: [n, ok], require: "count.a > 0"`),
 		rule(`action: b, require: "count.a == 0 || data.k == last.a.k"`),
 		rule(`action: b, per: [k], require: "data.n <= last.a.n"`),

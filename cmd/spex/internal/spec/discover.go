@@ -24,7 +24,7 @@ func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 	var f logfile.Flags
 	var name, out string
 	var watch cli.Duration
-	var rules bool
+	var rules, allRules bool
 	cmd := &cobra.Command{
 		Use:   "discover LOG|MAPPING",
 		Short: "Derive a specification from an event log, or from a running system",
@@ -42,15 +42,21 @@ random fifth of the instances, at most 2,000, is also judged by rules mined with
 
 With --rules it also proposes the timeouts and rules that held in at least 30 instances:
 what always follows and how soon, amounts and sums that are never exceeded, an amount that
-is 0 in a state, once only, the same value as before, and fields that are always there.
+is 0 in a state, once only, and the same value as before.
 A rule may have 1 exception in 1,000 instances, and a close comparison of values one in any
 case. With up to 5 in 100 it is a comment. Exceptions are named, since they may be faults.
 What the transitions or another rule imply is left out. Totals and deadlines are also tried
 per one field.
 
+A rule must catch a plausible fault that the transitions and the other rules miss. So a rule
+that only says that a column is present or unchanged is left out, and a note counts such
+rules. --all-rules proposes them too.
+
 A time limit is three times the longest wait (six times with under 100 waits), and at least
 a minute. Up to one wait in 200 that is far beyond the others counts as an exception.
-30 instances must be older than the limit, so no limit is longer than the log.
+30 instances must be older than the limit, so no limit is longer than the log. A younger
+instance is an exception if it has ended without the step, or if five or more still wait
+after the longest wait.
 
 Every other column is a field, typed by its values. It is metadata if it has the prefix
 case:, or one value in all events of each case. A column with values of over 60 bytes is
@@ -65,8 +71,9 @@ printed as by 'spex spec get -o json'.
 			"  spex spec discover jobs.yaml --for 10m --out job.yaml",
 		Args: cli.ExactArgs("LOG"),
 		RunE: func(c *cobra.Command, args []string) error {
+			o := mine.LogOptions{Name: name, Rules: rules || allRules, AllRules: allRules}
 			if isMapping(args[0]) {
-				return discoverByMapping(c, a, args[0], name, out, rules, time.Duration(watch), mapping.Overrides{NumberIDs: f.NumberIDs})
+				return discoverByMapping(c, a, args[0], out, o, time.Duration(watch), mapping.Overrides{NumberIDs: f.NumberIDs})
 			} else if watch > 0 {
 				return cli.Usagef("--for is for a mapping, whose name ends in .yaml")
 			}
@@ -76,12 +83,13 @@ printed as by 'spex spec get -o json'.
 			if err := spec.CheckSpecName("--name", name); err != nil {
 				return cli.Usagef("%v", err)
 			}
-			return discoverSpec(c, a, args[0], out, f, mine.LogOptions{Name: name, Rules: rules})
+			return discoverSpec(c, a, args[0], out, f, o)
 		},
 	}
 	f.Register(cmd)
 	cmd.Flags().StringVar(&name, "name", "", "name of the specification (required for an event log)")
 	cmd.Flags().BoolVar(&rules, "rules", false, "also propose the rules and timeouts that held, and name their exceptions")
+	cmd.Flags().BoolVar(&allRules, "all-rules", false, "like --rules, but also propose the rules that add little, such as that a column is present")
 	cmd.Flags().Var(&watch, "for", "how long to watch the source of a mapping (default 1m, or to the end of a file)")
 	cmd.Flags().StringVar(&out, "out", "", "write the YAML to this `file`")
 	return cmd
@@ -137,6 +145,9 @@ func noteDraft(a *cli.App, d *mine.Draft) {
 	}
 	a.Notef("discovered %s: %s, %s%s", s.Name, cli.Plural(len(s.States()), "state"), cli.Plural(len(s.Transitions), "transition"), more)
 	a.Notef("%s", d.HeldOut)
+	if d.LeftOut > 0 {
+		a.Notef("left out %s that would add little: --all-rules proposes all", cli.Plural(d.LeftOut, "rule"))
+	}
 	for _, note := range d.Notes {
 		a.Notef("%s", note)
 	}

@@ -43,9 +43,9 @@ func isMapping(path string) bool {
 	return slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
 }
 
-func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rules bool, watch time.Duration, o mapping.Overrides) (err error) {
+func discoverByMapping(c *cobra.Command, a *cli.App, path, out string, wanted mine.LogOptions, watch time.Duration, o mapping.Overrides) (err error) {
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"name", "out", "for", "rules", "number-ids"}, f.Name) {
+		if f.Changed && !slices.Contains([]string{"name", "out", "for", "rules", "all-rules", "number-ids"}, f.Name) {
 			err = cli.Usagef("--%s is for event logs: a mapping names its fields itself", f.Name)
 		}
 	})
@@ -64,7 +64,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rul
 			return cli.Usagef("--out is the mapping itself: give the specification a file of its own")
 		}
 	}
-	specs := m.Specs()
+	specs, name := m.Specs(), wanted.Name
 	if name == "" && len(specs) == 1 {
 		name = specs[0]
 	} else if !slices.Contains(specs, name) {
@@ -83,8 +83,9 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rul
 		defer cancel()
 		defer time.AfterFunc(watch, cancel).Stop()
 	}
-	all := ingest.NewDiscoveries(m, []string{name}, rules)
+	all := ingest.NewDiscoveries(m, []string{name}, wanted.Rules)
 	d := all[0]
+	d.AllRules = wanted.AllRules
 	options.Look = all.Look
 	a.EndsSlowly("writing the specification of what has been read", nil)
 	counts, err := ingestcmd.RunPipeline(ctx, a, options, "", true)
