@@ -31,10 +31,10 @@ func (s *sample) earnsPlace(c *candidate, kept []*candidate) bool {
 	case boundForm:
 		return c.totals || !slices.ContainsFunc(others, c.isPartOf)
 	case onceForm:
-		return c.Broken > 0 || c.Per != nil || s.isMissed(c, s.mayRepeat)
+		return c.Broken > 0 || c.Per != nil || s.isCommon(c, s.mayRepeat)
 	case earlierForm:
 		maySkip := func(in *instance, at int) bool { return s.maySkip(in, at, c.about, others) }
-		return c.Broken > 0 || c.Per != nil || s.isMissed(c, maySkip)
+		return c.Broken > 0 || s.isAboutParts(c) || s.isCommon(c, maySkip)
 	}
 	return true
 }
@@ -67,7 +67,25 @@ func (s *sample) saysUnchanged(c *candidate) bool {
 	if slices.Equal(c.Actions, []string{c.after}) {
 		return true
 	}
-	f := s.fields[c.about]
+	return s.isRepeated(s.fields[c.about])
+}
+
+// isAboutParts reports whether a rule has a key that tells the steps of an instance apart. With a text that the rows only repeat as its
+// key, a rule says that this text is unchanged.
+func (s *sample) isAboutParts(c *candidate) bool {
+	if c.Per == nil {
+		return false
+	}
+	key := s.fields[c.Per[0]]
+	hasSeveral := func(in *instance, at int) bool {
+		first := in.steps[at]
+		return slices.ContainsFunc(in.steps[at:], func(st step) bool { return st.action == first.action && st.key(key) != first.key(key) })
+	}
+	return !s.isRepeated(key) || s.isCommon(c, hasSeveral)
+}
+
+// isRepeated reports whether most steps repeat a text of the step before them.
+func (s *sample) isRepeated(f *field) bool {
 	if f.isAmount() || len(s.carriers(f)) <= 2 {
 		return false
 	}
@@ -83,9 +101,9 @@ func (s *sample) saysUnchanged(c *candidate) bool {
 	return 2*same > pairs
 }
 
-// isMissed reports whether a fault at an action of a rule would go unseen without the rule, in one of nearlyShare instances or more.
-// unseen tries the fault at the first step of an instance with that action.
-func (s *sample) isMissed(c *candidate, unseen func(in *instance, at int) bool) bool {
+// isCommon reports whether a test holds for an action of a rule in one of nearlyShare instances or more. The test gets the first step
+// with that action, and may try a fault there.
+func (s *sample) isCommon(c *candidate, test func(in *instance, at int) bool) bool {
 	return slices.ContainsFunc(s.actions, func(a *action) bool {
 		if !slices.Contains(c.Actions, a.name) {
 			return false
@@ -94,7 +112,7 @@ func (s *sample) isMissed(c *candidate, unseen func(in *instance, at int) bool) 
 		missed := 0
 		for _, in := range tried {
 			at := slices.IndexFunc(in.steps, func(st step) bool { return st.action == a })
-			if at < 0 || in.adopted || unseen(in, at) { // no transition checks what came before an adoption
+			if at < 0 || in.adopted || test(in, at) { // no transition checks what came before an adoption
 				missed++
 			}
 		}

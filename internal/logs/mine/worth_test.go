@@ -55,6 +55,18 @@ func TestColumnsThatArePresentOrUnchangedNeedAllRules(t *testing.T) {
 	says(t, all, "has(data.shelf)", "data.pages > 0", "data.branch == meta.branch", "data.shelf == last.move.shelf")
 }
 
+func TestTheKeyOfAPartMayBeInEveryRow(t *testing.T) {
+	d := mined(t, logOf(200, "crate_id", func(s *story) {
+		for range 1 + s.IntN(3) {
+			crate := fmt.Sprint("k", s.Int())
+			for _, action := range []string{"fill", "close", "weigh", "send"} {
+				s.step(action, action, 0, "crate_id", crate)
+			}
+		}
+	}))
+	has(t, d.Rules, "send: count.weigh > 0 per crate_id")
+}
+
 // One instance in a hundred takes a side way, after which the transitions allow a second seal, or a post without one.
 func TestARuleOfOrderMustCatchWhatTheTransitionsMiss(t *testing.T) {
 	letters := func(oneIn int) string {
