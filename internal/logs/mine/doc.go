@@ -9,7 +9,8 @@
 // are to be proposed on all instances. Every exception in a Draft is its result. The judge is spared the instances that a screen passes.
 // The screen runs the same compiled rules with exact values, and leaves every instance with a fault or a doubt to the judge.
 //
-// All that holds is proposed. To fit the limits of a specification, conditions on the same steps are joined, and the rest is named.
+// A mined rule must earn its place, unless Seen.AllRules is set: see worthy. Rules that say the same of several columns are joined.
+// To fit the limits of a specification, conditions on the same steps are joined, and the rest is named.
 //
 // # The promise
 //
@@ -24,6 +25,7 @@
 // # What was not seen
 //
 // The totals of an adopted instance speak neither for nor against a rule, unless its past has them. The steps of a past have no order,
-// so they support only rules that need none. An instance that is younger than a deadline does not refute it, and a deadline needs
-// enough instances that are older: so it is never longer than the observation.
+// so they support only rules that need none. An instance that is younger than a deadline refutes it only if it has given up: it
+// has ended, or is one of several that have outlasted every wait. A deadline needs enough instances that are older, so it is never longer
+// than the observation.
 package mine

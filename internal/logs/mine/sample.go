@@ -36,6 +36,9 @@ type sample struct {
 	ofSteps []*field
 	// tick is the shortest time between two steps that is not 0, in seconds.
 	tick float64
+	// allRules is that of Seen, and leftOut counts the candidates that worthy has left out.
+	allRules bool
+	leftOut  int
 }
 
 type instance struct {
@@ -48,6 +51,8 @@ type instance struct {
 	state       string
 	// begin and until are in seconds, and NaN without times.
 	begin, until float64
+	// cut is set if steps lacks the later ones, and ended if the last step is an ending.
+	cut, ended bool
 }
 
 // knows reports whether the totals of an action are known.
@@ -103,7 +108,7 @@ func seconds(t time.Time) float64 {
 }
 
 func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
-	s := &sample{graph: newGraph(base), tick: math.Inf(1)}
+	s := &sample{graph: newGraph(base), tick: math.Inf(1), allRules: seen.AllRules}
 	picked := s.pick(seen, heldOut)
 	s.fields = fieldsOf(picked, seen)
 	actions := map[string]*action{}
@@ -114,6 +119,7 @@ func newSample(base *spec.Specification, seen Seen, heldOut []int) *sample {
 	for i := range picked {
 		s.add(&picked[i], actions)
 	}
+	s.findEndings()
 	metas := map[*field]int{}
 	for _, in := range s.instances {
 		for _, c := range in.meta {
@@ -206,7 +212,7 @@ func (s *sample) add(seen *Instance, actions map[string]*action) {
 	before := in.begin
 	for i, st := range seen.Steps {
 		if st.From != "" || i == firstSteps {
-			in.until = before
+			in.until, in.cut = before, true
 			break
 		}
 		at := seconds(seen.EventOf(i).Time)

@@ -85,7 +85,7 @@ type attachedSpecJSON struct {
 	Histories int `json:"histories"`
 	// Changes counts the new rows and the changes of state that were watched.
 	Changes int64 `json:"changes"`
-	// NewShare is the share of future steps that are expected to be new, from 0 to 1.
+	// NewShare is the share of steps that are expected to be new, from 0 to 1.
 	NewShare float64 `json:"new_share"`
 	// HeldOut counts the instances that were judged by a draft of the others.
 	HeldOut int `json:"held_out"`
