@@ -73,7 +73,11 @@ func Consequences(d *spexv1.DeviationInfo) ConsequencesJSON {
 // String returns the count and the examples as one line.
 func (c ConsequencesJSON) String() string {
 	steps := cli.MapSlice(c.Examples, func(e exampleJSON) string { return model.Transition(e).String() })
-	return "it led to " + cli.Plural(c.Count, "more forbidden step") + ", such as " + strings.Join(steps, "; ")
+	text := "it led to " + cli.Plural(c.Count, "more forbidden step")
+	if len(steps) == 0 {
+		return text
+	}
+	return text + ", such as " + strings.Join(steps, "; ")
 }
 
 func optionalTime(t *timestamppb.Timestamp) *time.Time {

@@ -24,19 +24,23 @@ type damage struct {
 	rest   []*family
 }
 
-func (d damage) breaks(c check) bool {
+// delay returns how many transactions pass before a check is broken, or -1.
+func (d damage) delay(c check) int {
 	before := d.before
-	for _, now := range d.rest {
+	for i, now := range d.rest {
 		if c(before, now) {
-			return true
+			return i
 		}
 		before = now
 	}
-	return false
+	return -1
 }
 
+func (d damage) breaks(c check) bool { return d.delay(c) >= 0 }
+
 // earners returns the places of the checks that are worth a rule, sorted. The first so many are taken in any case. The others are
-// taken while one catches a third of the damages of some kind that are still missed, so that no lucky catch counts.
+// taken while one catches a third of the damages of some kind that are still missed, so that no lucky catch counts. Of two that
+// catch as many kinds, the one that catches sooner is taken: it is nearer to the cause.
 func earners(checks []check, given int, damages []damage) (kept []int) {
 	sizes := map[string]int{}
 	for _, d := range damages {
@@ -47,10 +51,12 @@ func earners(checks []check, given int, damages []damage) (kept []int) {
 		damages = slices.DeleteFunc(damages, func(d damage) bool { return d.breaks(c) })
 	}
 	catches := make([][]int, len(checks))
+	delays := make([]int, len(checks))
 	for i := given; i < len(checks); i++ {
 		for j, d := range damages {
-			if d.breaks(checks[i]) {
+			if delay := d.delay(checks[i]); delay >= 0 {
 				catches[i] = append(catches[i], j)
+				delays[i] += delay
 			}
 		}
 	}
@@ -72,7 +78,9 @@ func earners(checks []check, given int, damages []damage) (kept []int) {
 	for {
 		best, most := 0, 0
 		for i := range checks {
-			if kinds := gain(i); kinds > most {
+			kinds := gain(i)
+			isSooner := kinds == most && delays[i] < delays[best]
+			if kinds > most || isSooner {
 				best, most = i, kinds
 			}
 		}

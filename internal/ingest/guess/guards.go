@@ -1,6 +1,7 @@
 package guess
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -234,6 +235,7 @@ func joinFindings(all []finding) (joined []finding) {
 
 func (f finding) rule(g *Guard) proposal {
 	p := proposal{Hint: hintFor(f.Invariant)}
+	p.Name = cmp.Or(invariant.Question(f.question).RuleName(), p.Name)
 	if f.of != g.Node {
 		p.tallies = where(g.measured.tallies, func(t *tally) bool { return t.of == f.of && t.isBase() })
 		p.Name = f.of.Name + "-" + p.Name

@@ -216,14 +216,15 @@ func (l *limit) editRule(n *Node) proposal {
 		places = append(places, "on the way into "+strings.Join(l.entering, " or "))
 	}
 	subject := strings.Join(l.columns, " and ") + " of " + n.Table.Name
-	r := spec.Rule{Name: l.columns[0] + "-changed", Actions: []string{rowAction}, When: field("count", rowAction) + " > 0"}
-	r.Require = strings.Join(append([]string{strings.Join(same, " && ")}, allowed...), " || ")
+	r := spec.Rule{Name: l.columns[0] + "-changed", Actions: []string{rowAction}}
+	// Under a when, the rule would count as never checked as long as no row is updated.
+	r.Require = strings.Join(append([]string{field("count", rowAction) + " == 0", strings.Join(same, " && ")}, allowed...), " || ")
 	r.Description = subject + " may change only " + strings.Join(places, ", or ")
 	switch {
 	case len(allowed) == 0:
 		r.Description = subject + " may never change"
 	case l.isSeen: // then a false alarm can be told from the changes that were right
-		r.When += " && " + grouped(changed)
+		r.When = field("count", rowAction) + " > 0 && " + grouped(changed)
 		r.Require = strings.Join(allowed, " || ")
 	}
 	p.Hint = mine.Hint{Rule: mine.Rule{Rule: r}, OneIn: rarely}

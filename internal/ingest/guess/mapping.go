@@ -46,7 +46,7 @@ func (gs *Guards) Mapping() []byte {
 	for _, n := range gs.Mapped() {
 		tables = append(tables, inFlow(n.Table.String()))
 	}
-	text := fmt.Sprintf("# Which changes of rows are which steps. e.after is a row after its change, and e.before the row before it.\n"+
+	text := fmt.Sprintf("# Which changes of rows are which steps. e.after is a row after its change, and e.before the row before it.\n\n"+
 		"name: %s\nsource:\n  postgres:\n    tables: [%s]\n", scalar(gs.Name()), strings.Join(tables, ", "))
 	if len(m.keys) > 0 {
 		text += "keys:\n"

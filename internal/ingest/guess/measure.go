@@ -185,9 +185,13 @@ func (m *measure) total(action string) string {
 	return fmt.Sprintf("sum(%s, %s)", action, m.formula("data"))
 }
 
-// isMoney is false for a number of things.
-func (m *measure) isMoney() bool {
-	return m.product || m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
+// isMoney is false for a number of things, and for a product of two of them.
+func (n *Node) isMoney(m *measure) bool {
+	if m.product {
+		isItsPrice := func(o *measure) bool { return o.String() == m.columns[1] && n.isMoney(o) }
+		return m.main || slices.ContainsFunc(n.measures, isItsPrice)
+	}
+	return m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
 }
 
 // isTaken reports whether the name of a column says that it has money which was paid, or paid back.
@@ -205,7 +209,7 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 		q := invariant.Quantity{
 			Name: m.name(), Says: m.String(), Plus: m.formula(operand), Family: n.familyOf(m),
 			Main: m.main, Returns: refundWords.in(m.name()) && m.major, Limit: limitWords.in(m.name()), Signed: m.major, Inexact: n.isInexact(m),
-			Money: m.isMoney(), Moves: !m.main && n.isTaken(m),
+			Money: n.isMoney(m), Moves: !m.main && n.isTaken(m),
 		}
 		if m.product && !m.main {
 			q.Rank = invariant.Minor
@@ -338,7 +342,7 @@ func (t *tally) sumGauge(m *measure) *gauge {
 	g.Minus = m.total(removes)
 	g.Family = n.familyOf(m)
 	g.Main = m.main
-	g.Money = m.isMoney()
+	g.Money = n.isMoney(m)
 	g.Moves = m.main && t.movesMoney() || n.isTaken(m)
 	g.Returns = g.Moves && (refundWords.in(t.name) && !refundWords.in(t.label) || refundWords.in(m.name()))
 	g.Signed = above && below

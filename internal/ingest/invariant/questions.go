@@ -19,6 +19,14 @@ const (
 	CancelledRefunded Question = "Is it refunded when it is cancelled?"
 )
 
+// RuleName returns that of the rule which answers a question.
+func (q Question) RuleName() string {
+	return map[Question]string{
+		PaidFirst: "paid-before-shipping", PaidOnce: "payments-within-total", LinesAddUp: "lines-add-up",
+		RefundsWithin: "refunds-within-payments", CancelledRefunded: "refunded-when-cancelled",
+	}[q]
+}
+
 // An Answer has the invariant that held or nearly held, or else the reason why there is none.
 type Answer struct {
 	Question  Question

@@ -87,6 +87,15 @@ func Of(stays []*typesv1.Stay) Encoding {
 // Has reports whether an action is part of the encoding.
 func (e Encoding) Has(action string) bool { return e[action].Kind != Other }
 
+// FitsAnywhere reports whether an action is part of the encoding of some stays, and allowed in every state. Such a step is forbidden
+// only in a state that the specification lacks, and tells people nothing more than that.
+func FitsAnywhere(stays []*typesv1.Stay, action string) bool {
+	allows := func(stay *typesv1.Stay) bool {
+		return len(stay.GetStates()) == 0 && slices.Contains(stay.GetActions(), action)
+	}
+	return slices.ContainsFunc(stays, allows) && Of(stays).Has(action)
+}
+
 // HasStatus reports whether the changes of a column are actions.
 func (e Encoding) HasStatus(column string) bool {
 	for _, m := range e {

@@ -44,9 +44,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	case f.Kind == Timeout && f.CountsFrom != 0:
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s. %s", id, strings.Join(f.Key, ""), within, countedFrom(f))
 	case f.Kind == Overdue && f.CountsFrom != 0:
-		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s. %s", id, name, noneCame(r.GetExpect()), within, countedFrom(f))
+		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s. %s", id, name, s.awaited(r), within, countedFrom(f))
 	case f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s after step %d.", id, strings.Join(f.Key, ""), within, f.Seq)
+	case f.Kind == Overdue && s.Encoding().Has(f.Action):
+		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s.", id, name, s.awaited(r), within)
 	case f.Kind == Overdue:
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
 	case f.Kind == Unchecked && f.ExistingRows:

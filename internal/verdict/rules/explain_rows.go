@@ -178,3 +178,12 @@ func present(one reading, all []reading, of rowsteps.Meaning) (subject, value st
 	}
 	return subject, plus.plus(minus.negated()).decimal()
 }
+
+// awaited says what has not happened in time. s may be nil.
+func (s *Set) awaited(r *rule) string {
+	expected := r.GetExpect()
+	if len(expected) == 1 && s.Encoding()[expected[0]].Kind == rowsteps.Row {
+		return "its row did not change"
+	}
+	return noneCame(expected)
+}

@@ -14,8 +14,11 @@ import (
 
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -93,10 +96,23 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	for _, d := range list {
 		describe(d)
 		f.adviseRollout(d)
+		f.hideRowSteps(d)
 		ForUsers(d)
 		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
 		resp.List = append(resp.List, d)
 	}
+}
+
+// hideRowSteps takes the steps that only bring rows out of the examples of consequences.
+func (f Findings) hideRowSteps(d *spexv1.DeviationInfo) {
+	if d.Consequences == nil {
+		return
+	}
+	stays := lookup.Stays(f.Specs[d.Spec].newest().Definition)
+	examples := slices.DeleteFunc(slices.Clone(d.Consequences.Examples), func(t *typesv1.Transition) bool {
+		return t.From == t.To && rowsteps.FitsAnywhere(stays, t.Action)
+	})
+	d.Consequences = &typesv1.Consequences{Count: d.Consequences.Count, Examples: examples}
 }
 
 // deviations adds up the parts, and gives each sum its state.

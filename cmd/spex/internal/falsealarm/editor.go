@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -57,6 +58,8 @@ func (e *Editor) allowStep(ctx context.Context, d *spexv1.DeviationInfo, comment
 		return err
 	}
 	table := lookup.New(e.Draft.Spec.Proto())
+	stays := lookup.Stays(e.Draft.Spec.Proto())
+	bringsRows := func(t spec.Transition) bool { return t.From == t.To && rowsteps.FitsAnywhere(stays, t.Action) }
 	var steps []amend.Addition
 	if !amend.Allows(table, first) {
 		steps = append(steps, amend.Addition{Transition: first, Comment: comment})
@@ -65,7 +68,7 @@ func (e *Editor) allowStep(ctx context.Context, d *spexv1.DeviationInfo, comment
 		// In an unknown state, a step that names no state leaves the instance where it is.
 		lacksTarget := t.From == t.To && table.HasAction(t.Action) && !table.OnlyStays(t.Action)
 		switch {
-		case amend.Allows(table, t):
+		case amend.Allows(table, t), bringsRows(t):
 		case lacksTarget:
 			e.leaveOut(t, "it does not tell where its action leads")
 		default:
@@ -87,7 +90,7 @@ func (e *Editor) allowStep(ctx context.Context, d *spexv1.DeviationInfo, comment
 			e.Added = append(e.Added, allowed.Written[step.Transition])
 		}
 	}
-	e.Implied = append(e.Implied, allowed.Implied...)
+	e.Implied = append(e.Implied, slices.DeleteFunc(allowed.Implied, bringsRows)...)
 	return nil
 }
 

@@ -1,11 +1,10 @@
 package ingest
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/ingest"
@@ -14,7 +13,7 @@ import (
 )
 
 // revisionEvery is how often the file of a mapping is read for another revision.
-const revisionEvery = time.Second
+const revisionEvery = 250 * time.Millisecond
 
 // follow runs a mapping. If that reads PostgreSQL, it starts again whenever the file gets another revision. The counts are those of
 // the last start.
@@ -26,7 +25,7 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 		running, stop := context.WithCancel(ctx)
 		revised := make(chan *mapping.Mapping, 1)
 		go func() {
-			revised <- o.awaitRevision(running, a, options.Mapping, args[0])
+			revised <- o.awaitRevision(running, options.Mapping, args[0])
 			stop()
 		}()
 		counts, err := RunPipeline(running, a, options, o.metricsListen, true)
@@ -44,31 +43,32 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 }
 
 // awaitRevision returns the mapping in a file once that is valid and has another revision, or nil when ctx ends.
-func (o ingestOptions) awaitRevision(ctx context.Context, a *cli.App, running *mapping.Mapping, path string) *mapping.Mapping {
+func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mapping, path string) *mapping.Mapping {
+	var seen []byte
 	for signal.Sleep(ctx, revisionEvery) == nil {
-		if !hasOtherRevision(path, running.Revision) {
+		text := readRegular(path)
+		if bytes.Equal(text, seen) {
 			continue
 		}
-		m, err := ReadMapping(a, path)
+		seen = text
+		m, err := mapping.Parse(path, text)
 		if err != nil || m.Override(o.overrides) != nil { // somebody may be writing it
 			continue
 		}
-		if m.Name == running.Name && m.Source.Abilities().ReadsAllRows {
+		isRevised := m.Revision != running.Revision && m.Revision != ""
+		if isRevised && m.Name == running.Name && m.Source.Abilities().ReadsAllRows {
 			return m
 		}
 	}
 	return nil
 }
 
-// hasOtherRevision saves compiling the expressions of a file that has no other revision. It does not read a pipe.
-func hasOtherRevision(path, running string) bool {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > mapping.MaxBytes {
-		return false
+// readRegular returns nil for a pipe, and for a file that cannot be a mapping.
+func readRegular(path string) []byte {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > mapping.MaxBytes {
+		return nil
 	}
-	text, err := os.ReadFile(path)
-	var file struct{ Revision string }
-	if err != nil || yaml.Unmarshal(text, &file) != nil {
-		return false
-	}
-	return file.Revision != running && file.Revision != ""
+	text, _ := os.ReadFile(path) // the next turn tries again
+	return text
 }

@@ -189,7 +189,10 @@ func (r *rightInstance) settle(ctx context.Context) error {
 
 func (r *rightInstance) draw(w io.Writer, p cli.Painter) {
 	for _, s := range r.specs {
-		s.draw(w, p)
+		isUntouched := bytes.Equal(s.document, s.amended) && len(s.out.Warnings) == 0
+		if !isUntouched || len(r.out.MappingChanges) == 0 { // else the change of the mapping is what ends its alarms
+			s.draw(w, p)
+		}
 	}
 	switch changes := r.out.MappingChanges; {
 	case len(changes) > 0 && r.flags.dryRun:
