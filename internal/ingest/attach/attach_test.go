@@ -37,6 +37,7 @@ type application struct {
 	lists        map[string][]string
 	random       *rand.Rand
 	lastID       int
+	allRules     bool
 }
 
 func readApplication(t *testing.T, path string) *application {
@@ -147,6 +148,7 @@ func (app *application) attach(t *testing.T, watched string) *Result {
 		t.Fatal(err)
 	}
 	w := Watch{Plan: plan, Recording: recordingOf(app.db.Tables, app.db.Watch(watched)), End: start.Add(time.Minute), Log: slog.New(slog.DiscardHandler)}
+	w.AllRules = app.allRules
 	r, err := w.Draft(t.Context())
 	if err != nil {
 		t.Fatal(err)

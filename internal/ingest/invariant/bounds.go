@@ -38,7 +38,7 @@ func (f *finder) findBounds() {
 		}
 	}
 	for i := len(pairs) - 1; i >= 0; i-- {
-		if isChained(pairs[i], pairs) {
+		if pairs[i].question == none && isChained(pairs[i], pairs) {
 			pairs = slices.Delete(pairs, i, i+1)
 		}
 	}

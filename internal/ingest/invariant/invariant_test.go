@@ -19,7 +19,9 @@ func find(count int, quantities []*Quantity, draw func(i int) (string, []float64
 			q.Values = append(q.Values, values[j])
 		}
 	}
-	for _, v := range Find(moments, quantities) {
+	_, all := Find(moments, quantities)
+	rules, _ := Join(all)
+	for _, v := range rules {
 		text := strings.TrimSuffix(v.Rule().Require+" when "+v.Rule().When, " when ")
 		if v.Broken > 0 {
 			text += fmt.Sprintf(", broken %d, refuted %t", v.Broken, v.Refuted)
@@ -94,7 +96,7 @@ func TestARoundedSumMayDiffer(t *testing.T) {
 		exact := float64(i) * 1.237
 		return "", []float64{math.Round(exact*100) / 100, exact}
 	})
-	if !slices.Equal(got, []string{"total <= lines + 0.05 && total >= lines - 0.05"}) {
+	if !slices.Equal(got, []string{"math.abs(total - (lines)) <= 0.05"}) {
 		t.Errorf("got %q", got)
 	}
 }
