@@ -14,6 +14,7 @@ var jsonCommands = []jsonSection{
 	{"spec apply --rollout", "[]spec.rolloutJSON", "It has one element for each file, in their order."},
 	{"spec rollout finish, spec rollout abort", "spec.rolloutJSON", ""},
 	{"spec migrate", "spec.migrationJSON", ""},
+	{"spec amend --instance", "spec.rightInstanceJSON", ""},
 	{"spec amend --accept", "spec.falseAlarmJSON", ""},
 	{"spec amend", "[]spec.amendedJSON", "It has one element for each file, in their order."},
 	{"spec get, spec discover", "spec.specJSON", ""},

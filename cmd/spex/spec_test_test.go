@@ -210,4 +210,5 @@ wrong,approved,,a
 		}
 	}
 	s.says("instance get right", 0, "conformance ok")
+	s.says("deviations", 0, "!refused")
 }

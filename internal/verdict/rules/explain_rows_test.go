@@ -3,6 +3,9 @@ package rules_test
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -15,7 +18,12 @@ func rowRules(t *testing.T, action, require string) *rules.Set {
 	for _, stay := range []string{"row", "commit", "add_pay", "remove_pay", "edit_total"} {
 		document += "  - {action: " + stay + ", in: any}\n"
 	}
-	s, err := compile.Parse(t.Name(), []byte(document+"rules: [{name: r, action: "+action+", require: '"+require+"'}]"))
+	return setOf(t, document+"rules: [{name: r, action: "+action+", require: '"+require+"'}]")
+}
+
+func setOf(t *testing.T, document string) *rules.Set {
+	t.Helper()
+	s, err := compile.Parse(t.Name(), []byte(document))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,5 +55,14 @@ func TestExplanationsOfRows(t *testing.T) {
 			}
 			f.ExistingRows = true
 		}
+	}
+}
+
+func TestAnOverdueRowIsExplainedWithoutItsAction(t *testing.T) {
+	document := "name: s\ntransitions: [[a, go, b], {action: [row, commit], in: any}]\nrules: [{name: r, action: row, expect: row, within: 1m}]"
+	f := &typesv1.Finding{Kind: rules.Overdue, Rule: "r", Action: "row", Seq: 2, Within: durationpb.New(time.Minute)}
+	const want = `"i" is overdue by rule "r": its row did not change within 1m.`
+	if got := setOf(t, document).Explain(f, "i").Explanation; got != want {
+		t.Error(got)
 	}
 }

@@ -48,9 +48,11 @@ Otherwise the command reads a sample of the rows, and watches their changes for 
 --for, or until you press Ctrl-C. Let the application work meanwhile, for some hundred rows:
 a change that is neither seen nor in a history table will count as a deviation.
 
-The command writes DIR/mapping.yaml and DIR/specs/*.yaml, and prints what is guarded, what is
-not, and the next two commands. DIR/report.txt has every rule and every reason. If tables were
-prepared that no rule needs, DIR/trim.sql takes that back; 'spex ingest' works with or without it.
+The command writes DIR/mapping.yaml and DIR/specs/*.yaml. It answers questions such as "Is it
+paid before it ships?", and prints what is not guarded, and the next two commands. Beside the
+answers, it keeps only the rules that catch a fault which the others miss. DIR/report.txt has
+every rule and every reason. If tables were prepared that no rule needs, DIR/trim.sql takes
+that back; 'spex ingest' works with or without it.
 
 Names suggest what to try, and the rows decide:
 

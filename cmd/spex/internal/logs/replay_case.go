@@ -33,6 +33,8 @@ type caseRun struct {
 	// begun is set once the instance exists, and recorded is how many steps of the plan were recorded.
 	begun    bool
 	recorded int
+	// existed is set if an earlier replay has begun the instance.
+	existed bool
 	// later is set if the case could go on after the steps of an earlier replay.
 	later bool
 	// retimed is set if an earlier replay has stored steps of the case with other times, which stay.
@@ -178,9 +180,17 @@ func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
 	return nil
 }
 
-// playStepless sends the events before the next step that are no steps. The cluster refuses them if an earlier replay has gone further.
+// playStepless sends the events before the next step that are no steps, unless an earlier replay has gone further. They have no request
+// ids, so the cluster would refuse them, and list them as not checked.
 func (c *caseRun) playStepless(ctx context.Context) error {
-	for _, e := range c.replayer.reading.Stepless(&c.Plan, c.recorded) {
+	events := c.replayer.reading.Stepless(&c.Plan, c.recorded)
+	if len(events) > 0 && c.existed {
+		got, err := c.replayer.client.Get(ctx, c.ID)
+		if err == nil && got.GetInstance().GetSeq() >= c.Seq(c.recorded) {
+			return nil
+		}
+	}
+	for _, e := range events {
 		_, err := c.replayer.send(ctx, &spexv1.TransitionRequest{Id: c.ID, ToState: e.State, ExpectedSeq: c.Seq(c.recorded), Data: e.Data.Map()})
 		if failed(err) && !errors.Is(err, client.ErrSequenceMismatch) {
 			return err

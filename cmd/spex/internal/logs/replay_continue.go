@@ -67,6 +67,7 @@ func (c *caseRun) resume(ctx context.Context) error {
 // later export could pass for the steps of an earlier one. beginAnew refuses such a case before it stores what follows them.
 func (c *caseRun) beginAnew(ctx context.Context) error {
 	known, err := c.begin(ctx)
+	c.existed = known
 	inUse := errors.Is(err, client.ErrInstanceInUse)
 	mayDiffer := c.Start.Adopted || c.Start.Created || inUse
 	needsHistory := len(c.Events) > 0 && (!c.Events[0].Time.IsZero() || mayDiffer)

@@ -21,7 +21,7 @@ import (
 
 // rightInstanceJSON is the answer of spec amend --instance.
 type rightInstanceJSON struct {
-	Instance       string           `json:"instance"`
+	Instance       string           `json:"instance"`        // its id
 	Specs          []falseAlarmJSON `json:"specs"`           // the specifications in which it or its rows have deviated
 	Mapping        string           `json:"mapping"`         // the file of its mapping; empty without one
 	MappingChanges []string         `json:"mapping_changes"` // the changes of that file, in words
@@ -30,8 +30,8 @@ type rightInstanceJSON struct {
 
 // outcomeJSON is a deviation of an accepted instance.
 type outcomeJSON struct {
-	ID        string   `json:"id"`
-	Title     string   `json:"title"`
+	ID        string   `json:"id"`        // the id of the deviation
+	Title     string   `json:"title"`     // what deviates, in words
 	State     string   `json:"state"`     // the state that it has afterwards, or would have
 	Remaining []string `json:"remaining"` // its instances that are neither excused nor covered by an earlier mark
 }

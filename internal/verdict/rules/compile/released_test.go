@@ -77,7 +77,7 @@ func language(t *testing.T) map[string]uint32 {
 // candidates applies the operators and the usual functions of CEL to all types, and reads each type by each name.
 func candidates() []string {
 	types := []string{"text", "number", "instant", "duration", "bool"}
-	list := []string{"time", "state", "count.pay", "last.pay.time"}
+	list := []string{"time", "state", "id", "count.pay", "last.pay.time"}
 	for _, a := range types {
 		for _, form := range []string{"data.%s", "meta.%s", "sum.pay.%s", "last.pay.%s", "last.%s", "math.abs(data.%s)", "math.round(data.%s)", "sum(pay, data.%s)",
 			"!data.%s", "-data.%s", "has(data.%s)", "has(sum.pay.%s)",

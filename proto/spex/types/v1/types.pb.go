@@ -2178,8 +2178,8 @@ func (x *Rule) GetForEvery() []string {
 // Instruction is an operand or operator of a compiled expression.
 type Instruction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An operand: "const", "data", "meta", "time", "state", "count", "sum", "last", "last_time" or "previous". An operator with one
-	// operand: "has", "!", "neg", "abs", "round", "floor", "ceil" or "in". With two: "+", "-", "*", "==", "!=", "<", "<=", ">", ">=", "&&"
+	// An operand: "const", "data", "meta", "time", "state", "id", "count", "sum", "last", "last_time" or "previous". An operator with
+	// one operand: "has", "!", "neg", "abs", "round", "floor", "ceil" or "in". With two: "+", "-", "*", "==", "!=", "<", "<=", ">", ">=", "&&"
 	// or "||". With three: "?:". The program of a rule with when ends with "when", whose operands are that condition, and require or within.
 	Op string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
 	// The type of an operand, or of the list of "in".
