@@ -62,7 +62,7 @@ func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
 		s := newShop(t, server)
 		s.order("a", "card", 9, false)
 		s.order("b", "card", 9, false)
-		s.says("spec amend --instance a", cli.ExitOK, "nothing sets a apart", "is open, for 1 other instance such as b")
+		s.says("spec amend --instance a", cli.ExitOK, "nothing sets it apart", "is open, for 1 other instance such as b")
 		s.says("deviations --fail-on-deviation", cli.ExitNo)
 		s.says("spec amend --instance b", cli.ExitOK, "is fixed")
 		s.says("spec amend --instance b", cli.ExitOK, "unchanged")
@@ -78,6 +78,20 @@ func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
 		s.says("spec amend --instance a --unless 'meta.total - sum.pay.amount == 1'", cli.ExitOK, "is fixed")
 		s.order("b", "card", 9, true)
 		s.order("c", "card", 8, false)
+	})
+	t.Run("new-state", func(t *testing.T) {
+		s := newAlarms(t, server, "transitions: [[new, send, sent], {action: edit, in: any}]\nrules: [{name: early, action: edit, require: state == \"new\"}]\n")
+		s.steps("init order a; a send; !a reopen draft; !a edit")
+		s.says("spec amend --instance a", cli.ExitOK, "if the state is draft")
+		s.steps("init order b; b send; b reopen; b edit; init order c; c send; !c edit")
+	})
+	t.Run("many-adopted", func(t *testing.T) {
+		s := newShop(t, server)
+		for i := range 200 {
+			s.steps(fmt.Sprintf("adopt order adopted-%d sent", i))
+		}
+		s.steps("init order a --meta total=10 --meta method=card; a waive; !a send")
+		s.says("spec amend --instance a", cli.ExitOK, "if a step waive came before")
 	})
 	t.Run("step-and-rule", func(t *testing.T) {
 		s := newShop(t, server)

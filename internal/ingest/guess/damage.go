@@ -202,6 +202,9 @@ func (v *vandal) damageRows(n *Node, before *family, rest []*family) {
 			}
 		}
 	}
+	if a := n.fixedKind(); a != nil && n == v.Node {
+		v.add(kind("edited", a.column), now, rest, v.edit(n, row.key, func(values schema.Row) { values[a.column] += " else" }))
+	}
 	if n != v.Node {
 		v.add(kind("deleted"), now, rest, v.replace(n, row.key, nil))
 		v.add(kind("twice"), now, rest[:1], func(f *family) { v.insertCopy(f, n, row) })

@@ -102,7 +102,7 @@ func (p *Plan) Guards(c Choice) *Guards {
 			g.need(n.dataOf(main, rowAction)...)
 		}
 		findings := gs.findings(g, c.HeldOut)
-		limits := n.editLimits(u, c.HeldOut)
+		limits := slices.Concat(n.counterLimits(u, c.HeldOut), n.editLimits(u, c.HeldOut))
 		for _, t := range p.baseTallies(n) {
 			limits = append(limits, t.rowLimits(u)...)
 			if c.All || p.isForced(t.of) {

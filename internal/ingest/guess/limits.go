@@ -22,6 +22,8 @@ type limit struct {
 	within, entering []string
 	// isSeen is set if it happened in the watch.
 	isSeen bool
+	// counts is set if it only says that a column rises by 1 on the way into the state of entering.
+	counts bool
 }
 
 // isFirmlyAbsent reports whether a state forbids what did not happen there. A short watch shows little, so many instances, the
@@ -64,7 +66,19 @@ func (n *Node) editLimits(u usage, heldOut func(id string) bool) (limits []*limi
 		}
 		limits = append(limits, l)
 	}
+	if kind := n.fixedKind(); kind != nil {
+		limits = append(limits, &limit{columns: []string{kind.column}})
+	}
 	return where(limits, func(l *limit) bool { return len(l.within) < len(u.states) })
+}
+
+// fixedKind returns the column that says what kind of thing an instance is, if no change of it was seen.
+func (n *Node) fixedKind() *axis {
+	kind, _ := n.kind()
+	if kind == nil || !kindWords.ends(stemOf(kind.column)) || !n.isTrait(kind) {
+		return nil
+	}
+	return kind
 }
 
 // rowLimits returns one for the rows of a tally that come, and one for those that go.
@@ -72,6 +86,8 @@ func (t *tally) rowLimits(u usage) (limits []*limit) {
 	for _, action := range []string{t.add(), t.remove()} {
 		l := &limit{tally: t, adds: action == t.add(), removes: action == t.remove()}
 		l.within = where(u.states, func(state string) bool { return !t.isForbidden(action, state, u) })
+		_, times := u.times("", action)
+		l.isSeen = times > 0
 		mayBeNever := l.removes && len(t.of.Table.Key) > 0
 		if len(l.within) < len(u.states) && (len(l.within) > 0 || mayBeNever) {
 			limits = append(limits, l)
@@ -121,6 +137,9 @@ func (l *limit) isBrokenBy(before, now *family) bool {
 	switch {
 	case before == nil, slices.Contains(l.within, now.state):
 		return false
+	case l.counts:
+		enters := before.state != now.state && slices.Contains(l.entering, now.state)
+		return enters && riseOf(l.columns[0], before.head.values, now.head.values) != 1
 	case l.tally == nil:
 		changed := slices.ContainsFunc(l.columns, func(c string) bool { return before.head.values[c] != now.head.values[c] })
 		return changed && (before.state == now.state || !slices.Contains(l.entering, now.state))
@@ -145,7 +164,9 @@ func (t *tally) hasMore(f, other *family) bool {
 func joinLimits(all []*limit) (joined []*limit) {
 	for _, l := range all {
 		i := slices.IndexFunc(joined, func(o *limit) bool {
-			isAlike := o.tally == l.tally && o.isSeen == l.isSeen && len(o.columns) < maxJoinedColumns
+			hasRoom := len(o.columns) < maxJoinedColumns && !o.counts && !l.counts
+			isAsSeen := o.isSeen == l.isSeen || l.tally != nil
+			isAlike := hasRoom && o.tally == l.tally && isAsSeen
 			return isAlike && slices.Equal(o.within, l.within) && slices.Equal(o.entering, l.entering)
 		})
 		if i < 0 {
@@ -164,6 +185,9 @@ const maxJoinedColumns = 4
 
 // rule returns the limit of the instances of a node as a rule.
 func (l *limit) rule(n *Node) proposal {
+	if l.counts {
+		return l.counterRule(n)
+	}
 	if l.tally == nil {
 		return l.editRule(n)
 	}
@@ -182,7 +206,11 @@ func (l *limit) rule(n *Node) proposal {
 	}
 	subject := t.qualified("Rows of " + t.of.Table.Name)
 	r.Description = fmt.Sprintf("%s are %s only in %s", subject, strings.Join(verbs, ", "), strings.Join(l.within, " or "))
-	if len(l.within) == 0 { // a rule on the action itself would count as never checked
+	if !l.adds && len(t.of.Table.Key) > 0 && !l.isSeen { // a rule on the action itself would count as never checked
+		r.Actions = []string{commitAction}
+		r.Require = field("count", t.remove()) + " == 0 || " + r.Require
+	}
+	if len(l.within) == 0 {
 		r.Actions = []string{commitAction}
 		r.Require = field("count", t.remove()) + " == 0"
 		r.Description = subject + " are never changed or removed"
@@ -197,7 +225,11 @@ func (l *limit) editRule(n *Node) proposal {
 	previous := field("last", rowAction)
 	var same, changed []string
 	for _, c := range l.columns {
-		p.data = append(p.data, n.dataOf(&measure{columns: []string{c}}, rowAction)...)
+		if kind := n.fixedKind(); kind != nil && kind.column == c {
+			p.data = append(p.data, n.datumOf(kind, rowAction))
+		} else {
+			p.data = append(p.data, n.dataOf(&measure{columns: []string{c}}, rowAction)...)
+		}
 		same = append(same, field("data", c)+" == "+field(previous, c))
 		changed = append(changed, field("data", c)+" != "+field(previous, c))
 	}

@@ -20,6 +20,7 @@ var (
 	// A column or a kind of rows with one of paidWords has money that was taken, and with one of reservedWords money that was only promised.
 	paidWords     = vocabularyOf("paid payment debit debited capture captured charge charged sale purchase")
 	reservedWords = vocabularyOf("authorise authorised authorisation authorize authorized authorization allocated reserved hold")
+	chargeWords   = vocabularyOf("shipping postage tax discount")
 	shippedWords  = vocabularyOf("shipped delivered fulfilled dispatched")
 )
 
@@ -191,7 +192,8 @@ func (n *Node) isMoney(m *measure) bool {
 		isItsPrice := func(o *measure) bool { return o.String() == m.columns[1] && n.isMoney(o) }
 		return m.main || slices.ContainsFunc(n.measures, isItsPrice)
 	}
-	return m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
+	isCharge := chargeWords.ends(m.name()) // it may have too few values to look like an amount
+	return isCharge || m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
 }
 
 // isTaken reports whether the name of a column says that it has money which was paid, or paid back.
@@ -258,7 +260,7 @@ func (n *Node) flagGauges(a *axis, action, operand string) (gauges []*gauge) {
 	add := func(name, value, is, isNot string, holds func(schema.Row) bool) {
 		q := invariant.Quantity{
 			Kind: invariant.Flag, Name: name, Says: a.column + " is " + value, Denies: a.column + " is not " + value,
-			Plus: is, Minus: isNot, Family: n.Name + "." + a.column,
+			Plus: is, Minus: isNot, Family: n.Name + "." + a.column, Stamp: isTime(*n.Table.Column(a.column)),
 		}
 		gauges = append(gauges, &gauge{Quantity: q, data: []*datum{d}, read: func(f *family) float64 {
 			if holds(f.head.values) {
@@ -288,6 +290,7 @@ func (t *tally) gauge(value func(schema.Row) float64) *gauge {
 		}
 	}
 	q := invariant.Quantity{Rank: t.rank, Name: t.name, Path: t.of.path(), Scope: scope.Name, Part: t.kind, Line: t.of.isLine()}
+	q.Failed = t.label == failedLabel
 	if t.incidental {
 		q.Rank = max(q.Rank, invariant.Remote)
 	}

@@ -55,6 +55,9 @@ type group struct {
 	rank   invariant.Rank
 }
 
+// failedLabel is that of the rows that were declined or called off.
+const failedLabel = "ended"
+
 // groups returns the selections that are worth a sum or a count. The first has the rows that have taken place.
 func (n *Node) groups() (groups []group) {
 	f := n.fates
@@ -67,7 +70,7 @@ func (n *Node) groups() (groups []group) {
 		{"kept", where(f.done, func(state string) bool { return !isCalledOff(state) }), invariant.Major},
 		{"open", without(f.live(), f.done), invariant.Unwanted},
 		{"unfinished", n.unfinished(), invariant.Unwanted},
-		{"ended", f.ended, invariant.Unwanted},
+		{failedLabel, f.ended, invariant.Unwanted},
 		{"any", nil, invariant.Remote},
 	}
 	for _, state := range f.known[:min(len(f.known), maxKinds)] {

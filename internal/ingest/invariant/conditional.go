@@ -200,9 +200,6 @@ func isTotal(q *Quantity) bool { return q.isOwn() && q.Main }
 func (f *finder) require(c claim, under *condition, e evidence) {
 	under.said = append(under.said, c)
 	v := &Invariant{claim: c, guard: under.guard, idle: f.idleFor(c)}
-	if q := c.left[0]; c.relation == zero && q.isOwn() && q.Kind == Amount {
-		v.Habit = !slices.ContainsFunc(f.all[1:], func(place int) bool { return f.clears(q, place) })
-	}
 	for _, known := range f.found {
 		if !known.is(c) || known.guard != nil || known.Entry != "" {
 			continue
@@ -222,6 +219,36 @@ func (f *finder) require(c claim, under *condition, e evidence) {
 		v.states = append(v.states, under.state)
 	}
 	v.Broken += e.broken.n
+}
+
+// isHabit takes an invariant with at most one state.
+func (f *finder) isHabit(v *Invariant) bool {
+	q := v.left[0]
+	isColumn := q.isOwn() && q.Kind == Amount
+	isConditional := v.states != nil || v.guard != nil
+	switch {
+	case !isConditional:
+		return false
+	case v.relation == zero && isColumn: // it is still 0, and nothing ever sets it back
+		return !slices.ContainsFunc(f.all[1:], func(place int) bool { return f.clears(q, place) })
+	case v.relation == zero: // an instance may come back after a failed attempt
+		return q.Failed && slices.ContainsFunc(v.states, f.isLeft)
+	case v.relation != nonzero:
+		return false
+	case isColumn && q.Money: // something may be free
+		return true
+	}
+	// An instance can be called off from anywhere, so it need not have more than the time of that.
+	calledOff := f.statesWhere(func(m Moment) bool { return m.CalledOff })
+	return !q.Stamp && v.states != nil && slices.Contains(calledOff, v.states[0])
+}
+
+// isLeft reports whether an instance has gone on from a state.
+func (f *finder) isLeft(state string) bool {
+	return slices.ContainsFunc(f.all[1:], func(place int) bool {
+		before, m := f.moments[place-1], f.moments[place]
+		return before.Instance == m.Instance && before.State == state && m.State != state
+	})
 }
 
 // clears reports whether the transaction before a moment has set a quantity to 0.

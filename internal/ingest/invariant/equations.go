@@ -44,6 +44,8 @@ func (e evidence) showsEquation(c claim) bool {
 		return len(e.values) >= 3*terms
 	case c.every(func(q *Quantity) bool { return q.Main && q.Kind == Amount }): // a shop may have one price
 		return true
+	case slices.ContainsFunc(c.terms(), func(q *Quantity) bool { return q.Limit }): // all rows may have the same limit
+		return e.live.n >= 2*few
 	}
 	return len(e.values) >= 3
 }

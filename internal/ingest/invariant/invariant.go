@@ -73,6 +73,8 @@ type Quantity struct {
 	Limit, Signed, Inexact bool
 	// Line is set for rows that come and go as the items of a cart do, and Money for an amount that is no number of things.
 	Line, Money bool
+	// Stamp is set for a flag that says whether a time is set, and Failed for rows that were declined or called off.
+	Stamp, Failed bool
 }
 
 func (q *Quantity) isOwn() bool { return q.Path == "" }
@@ -122,7 +124,7 @@ type Invariant struct {
 	// Broken counts the instances that break it. Refuted is set if they are too many, although the names suggest it.
 	Broken  int
 	Refuted bool
-	// Habit is set if it only says that a column is still 0, which nothing ever sets back.
+	// Habit is set if a rare but correct way is likelier to break it than a fault is.
 	Habit bool
 }
 
@@ -218,7 +220,10 @@ func Find(moments []Moment, quantities []*Quantity) ([]Answer, []*Invariant) {
 		}
 	}
 	for _, v := range found {
-		all = append(all, v.byState()...)
+		for _, part := range v.byState() {
+			part.Habit = f.isHabit(part)
+			all = append(all, part)
+		}
 	}
 	return answers, all
 }

@@ -50,7 +50,7 @@ func (r *result) questionToJSON(a guess.Answer) questionJSON {
 	take(slices.Concat(s.Timeouts, s.Rules))
 	q.Checked = len(sentences) > 0
 	take(s.Others)
-	q.Says = strings.Join(sentences, " ")
+	q.Says = joinSentences(sentences)
 	switch {
 	case len(sentences) == 0:
 		q.Says = "its rule did not hold when it was tried"
@@ -60,6 +60,21 @@ func (r *result) questionToJSON(a guess.Answer) questionJSON {
 		q.Answer = held
 	}
 	return q
+}
+
+// joinSentences writes the beginning that the sentences of time limits share only once.
+func joinSentences(sentences []string) string {
+	const verb = " leaves "
+	text := ""
+	for _, sentence := range sentences {
+		subject, rest, isLimit := strings.Cut(sentence, verb)
+		if isLimit && strings.HasPrefix(text, subject+verb) {
+			text = strings.TrimSuffix(text, ".") + ", " + rest
+		} else {
+			text = strings.TrimSpace(text + " " + sentence)
+		}
+	}
+	return text
 }
 
 // String returns the question and its answer as one line.

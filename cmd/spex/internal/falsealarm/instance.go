@@ -41,6 +41,8 @@ type Acceptance struct {
 type openSpec struct {
 	*Editor
 	deviations []*spexv1.DeviationInfo
+	// states has those of the file before any change.
+	states []string
 	// guilty has the instances that each marked deviation had when it was marked, by its id. The file does not excuse them.
 	guilty map[string][]run
 }
@@ -85,6 +87,7 @@ func (a *Acceptance) open(ctx context.Context, name string) (s *openSpec, err er
 	if s.deviations, err = a.List(ctx, name); err != nil {
 		return nil, err
 	}
+	s.states = s.Draft.Spec.States()
 	a.specs = append(a.specs, s)
 	return s, a.findGuilty(ctx, s)
 }
@@ -174,7 +177,10 @@ func (a *Acceptance) acceptSteps(ctx context.Context, r run, selects func(*spexv
 			}
 		}
 	}
-	for _, d := range own {
+	// A narrowed rule may name a state that only an accepted transition brings.
+	ofRules := slices.DeleteFunc(slices.Clone(own), isOfStep)
+	own = slices.DeleteFunc(own, func(d *spexv1.DeviationInfo) bool { return !isOfStep(d) })
+	for _, d := range append(own, ofRules...) {
 		if advice := Advise(ctx, a.Client, d); advice.Obstacle != "" {
 			return cli.AnswerNo("no change of the file ends %s of %s, since %s; %s", d.GetId(), r.GetId(), advice.Obstacle, advice)
 		}
@@ -187,6 +193,8 @@ func (a *Acceptance) acceptSteps(ctx context.Context, r run, selects func(*spexv
 	}
 	return nil
 }
+
+func isOfStep(d *spexv1.DeviationInfo) bool { return d.GetKind() == triage.Step }
 
 // isOccurrence reports whether a step belongs to a deviation.
 func isOccurrence(d *spexv1.DeviationInfo, step *spexv1.Step) bool {
@@ -226,7 +234,7 @@ func (a *Acceptance) acceptDeviation(ctx context.Context, s *openSpec, r run, d 
 			guilty = append(guilty, s.guilty[marked.GetId()]...)
 		}
 	}
-	if err := a.narrow(ctx, s.Editor, r, d.GetRule(), places, guilty); err != nil {
+	if err := a.narrow(ctx, s, r, d.GetRule(), places, guilty); err != nil {
 		return err
 	}
 	left, err := unexcused(s.Draft.Spec, d.GetRule(), r)

@@ -16,25 +16,27 @@ import (
 const sampleSize, enoughKept = 200, 10
 
 // narrow lets a rule pass over the steps of an instance at some places: by a trait that no instance of guilty has, or else by its id.
-func (a *Acceptance) narrow(ctx context.Context, e *Editor, r run, name string, places []int, guilty []run) error {
+func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string, places []int, guilty []run) error {
+	e := s.Editor
 	i := ruleIndex(e.Draft.Spec, name)
 	rule := e.Draft.Spec.Rules[i]
 	if a.Unless != "" {
 		return e.Draft.SetWhen(i, both(rule.When, "!("+a.Unless+")"), a.Unless, a.Comment)
 	}
-	others, err := a.sample(ctx, client.ListFilter{Spec: r.GetSpec(), Limit: sampleSize})
+	others, err := a.peers(ctx, r.GetSpec())
 	if err != nil {
 		return err
 	}
 	others = slices.DeleteFunc(others, func(o run) bool { return len(o.offences(name)) > 0 })
-	for _, t := range traitsOf(e.Draft.Spec, rule, r, places, others) {
+	for _, t := range (traitFinder{e.Draft.Spec, rule, others, s.states}).traits(r, places) {
 		p, err := newProbe(e.Draft.Spec, rule, []string{t.is, exemption(rule)}, t.fields()...)
 		if err != nil { // such as data at the beginning of an instance
 			continue
 		}
 		has := p.truths(r)[0]
 		lacks := slices.ContainsFunc(places, func(place int) bool { return has[place] != yes })
-		if lacks || slices.ContainsFunc(guilty, p.mayExcuse) || !p.setsApart(t, others) {
+		isApart := t.isNew || p.setsApart(t, others)
+		if lacks || !isApart || slices.ContainsFunc(guilty, p.mayExcuse) {
 			continue
 		}
 		isCommon, err := a.isCommon(ctx, p, t, r.GetSpec())
@@ -51,9 +53,22 @@ func (a *Acceptance) narrow(ctx context.Context, e *Editor, r run, name string, 
 		}
 		return e.Draft.SetWhen(i, both(rule.When, t.isNot), t.says, a.Comment)
 	}
-	e.Draft.Warnings = append(e.Draft.Warnings, fmt.Sprintf("nothing sets %s apart from the instances that keep rule %q, so the next one like it "+
-		"is an alarm again: if you know what does, name it with --unless", r.GetId(), name))
+	warning := fmt.Sprintf("where a rule names %s, nothing sets it apart from the instances that keep the rule, so the next one like it "+
+		"is an alarm again: if you know what does, name it with --unless", r.GetId())
+	if !slices.Contains(e.Draft.Warnings, warning) {
+		e.Draft.Warnings = append(e.Draft.Warnings, warning)
+	}
 	return e.Draft.SetWhen(i, withoutInstance(rule.When, r.GetId()), "the instance is "+r.GetId(), a.Comment)
+}
+
+// peers returns a sample of the instances of a specification. It prefers those with steps: an adopted row shows only its metadata.
+func (a *Acceptance) peers(ctx context.Context, specName string) ([]run, error) {
+	runs, err := a.sample(ctx, client.ListFilter{Spec: specName, Where: "seq > 1", Limit: sampleSize})
+	if err != nil || len(runs) == sampleSize {
+		return runs, err
+	}
+	resting, err := a.sample(ctx, client.ListFilter{Spec: specName, Where: "seq == 1", Limit: sampleSize - len(runs)})
+	return append(runs, resting...), err
 }
 
 func (t trait) fields() []string {

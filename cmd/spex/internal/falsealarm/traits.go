@@ -25,6 +25,8 @@ type trait struct {
 	// lasts is set if instances keep it. Any other trait may be only a symptom of the fault, such as "nothing is paid yet", which
 	// all instances have at some time.
 	lasts bool
+	// isNew is set for states that the specification has only just got. No correct instance can have had them.
+	isNew bool
 	// values counts those that other instances have in its place. The fewer there are, the more it stands out.
 	values int
 }
@@ -32,9 +34,17 @@ type trait struct {
 // A field with more than fewValues names things, and not kinds of them.
 const fewValues = 12
 
-// traitsOf returns those that an instance has at the steps which break a rule, the likeliest causes first. others is a sample.
-func traitsOf(s *spec.Specification, rule spec.Rule, r run, places []int, others []run) []trait {
-	f := traitFinder{s, rule, others}
+// A traitFinder looks for what sets an instance apart that has broken a rule.
+type traitFinder struct {
+	spec *spec.Specification
+	rule spec.Rule
+	// others is a sample, and states has those that the specification had before the acceptance.
+	others []run
+	states []string
+}
+
+// traits returns those that an instance has at the steps which break the rule, the likeliest causes first.
+func (f traitFinder) traits(r run, places []int) []trait {
 	var lasting, passing []trait
 	for _, name := range slices.Sorted(maps.Keys(r.GetMeta())) {
 		lasting = append(lasting, f.ofMeta(name, r.GetMeta()[name])...)
@@ -50,7 +60,7 @@ func traitsOf(s *spec.Specification, rule spec.Rule, r run, places []int, others
 	seen := map[string]bool{}
 	for _, step := range slices.Backward(r.steps[:places[0]]) {
 		action := step.GetAction()
-		hasTotals := len(rule.Per)+len(rule.ForEvery) == 0 && slices.Contains(s.Actions(), action)
+		hasTotals := len(f.rule.Per)+len(f.rule.ForEvery) == 0 && slices.Contains(f.spec.Actions(), action)
 		if !hasTotals {
 			continue
 		}
@@ -65,19 +75,16 @@ func traitsOf(s *spec.Specification, rule spec.Rule, r run, places []int, others
 	slices.SortStableFunc(lasting, byValues)
 	slices.SortStableFunc(passing, byValues)
 	var all []trait
-	for _, t := range slices.Concat(lasting, passing, counts, ofStates) {
-		isNew := !slices.ContainsFunc(all, func(o trait) bool { return o.is == t.is })
-		if isNew && t.values <= fewValues && len(all) < spec.MaxRules-1 {
+	if ofStates.isNew {
+		all = append(all, ofStates)
+	}
+	for _, t := range slices.Concat(lasting, passing, counts, []trait{ofStates}) {
+		isListed := slices.ContainsFunc(all, func(o trait) bool { return o.is == t.is })
+		if !isListed && t.values <= fewValues && len(all) < spec.MaxRules-1 {
 			all = append(all, t)
 		}
 	}
 	return all
-}
-
-type traitFinder struct {
-	spec   *spec.Specification
-	rule   spec.Rule
-	others []run
 }
 
 // literal writes the value of a field for a rule. It returns "" for a value that is no kind of anything, such as an amount but 0.
@@ -190,7 +197,7 @@ func (f traitFinder) ofAction(action string) []trait {
 }
 
 // ofStates takes the state of a step from its data if it has it there, as the step of a row does.
-func (f traitFinder) ofStates(states []string, step *spexv1.Step) []trait {
+func (f traitFinder) ofStates(states []string, step *spexv1.Step) trait {
 	operand := "state"
 	if step.GetData()["state"] != "" && f.spec.Data["state"] == typesv1.DataType_DATA_TYPE_TEXT {
 		operand = "data.state"
@@ -205,5 +212,6 @@ func (f traitFinder) ofStates(states []string, step *spexv1.Step) []trait {
 		t.isNot = "!(" + t.is + ")"
 	}
 	t.says, t.lasts = "the state is "+strings.Join(states, " or "), true
-	return []trait{t}
+	t.isNew = !slices.ContainsFunc(states, func(state string) bool { return slices.Contains(f.states, state) })
+	return t
 }
