@@ -125,7 +125,8 @@ func (n *Node) amountsThatMatter() (columns []string) {
 		isCounter := !m.major && len(n.seen.changesOf(m.columns[0])) >= few
 		isOfChild := n.isTaken(m) || quantityWords.in(m.name())
 		isAmount := m.major && (n.Parent == nil || isOfChild)
-		if m.main || !m.product && (isCounter || isAmount) {
+		matters := !m.product && (isCounter || isAmount)
+		if m.main || matters {
 			columns = append(columns, m.columns...)
 		}
 	}

@@ -29,9 +29,11 @@ type limit struct {
 // isFirmlyAbsent reports whether a state forbids what did not happen there. A short watch shows little, so many instances, the
 // transitions or its name must speak for that.
 func (u usage) isFirmlyAbsent(state string, anywhere int, isLine bool) bool {
-	isSeldom := anywhere > 0 && anywhere < 2*few || isLine && anywhere == 0
-	isShown := !isSeldom && (u.entered[state] >= many || anywhere >= many && u.entered[state] >= 2*few)
-	return isShown || u.isFinal(state) || soundsDone(state) || isCalledOff(state)
+	isSeldom := anywhere < 2*few && (anywhere > 0 || isLine)
+	isOften := anywhere >= many && u.entered[state] >= 2*few
+	isShown := !isSeldom && (u.entered[state] >= many || isOften)
+	isOver := u.isFinal(state) || soundsDone(state) || isCalledOff(state)
+	return isShown || isOver
 }
 
 // editLimits returns one for each amount of an instance's row that never changed, or changed often.
@@ -50,7 +52,8 @@ func (n *Node) editLimits(u usage, heldOut func(id string) bool) (limits []*limi
 		isGiven := len(where(n.seen.inserts, func(row schema.Row) bool { return numberIn(row, column) != 0 })) >= few
 		isMain := n.main() != nil && slices.Contains(n.main().columns, column)
 		isShown := len(changes) == 0 && isGiven || len(changes) >= 2*few
-		if !isMain && !isShown || n.journal != nil && len(changes) > 0 { // the row of a journal's owner does not tell its state
+		lacksState := n.journal != nil && len(changes) > 0 // the row of a journal's owner does not tell its state
+		if !isMain && !isShown || lacksState {
 			continue
 		}
 		l := &limit{columns: []string{column}, isSeen: len(changes) > 0}
@@ -102,15 +105,17 @@ func (t *tally) isForbidden(action, state string, u usage) bool {
 	if n.isLine() { // where lines come, they may go
 		here, anywhere = u.times(state, t.add(), t.remove())
 	}
+	mayGo := endedWords.in(state) || anywhere == 0 && n.takesBack() // what was called off may be cleared away
 	switch {
 	case here > 0:
 		return false
-	case action == t.remove() && (endedWords.in(state) || anywhere == 0 && n.takesBack()): // what was called off may be cleared away
+	case action == t.remove() && mayGo:
 		return false
 	case action == t.add() && !n.isLine():
 		isShown := u.entered[state] >= 2*few
 		mayReturn := refundWords.in(n.Table.Name) || len(n.parts()) > 1
-		return anywhere >= many && isShown || endedWords.in(state) && (!mayReturn || isShown)
+		isTooLate := endedWords.in(state) && (!mayReturn || isShown)
+		return anywhere >= many && isShown || isTooLate
 	}
 	return u.isFirmlyAbsent(state, anywhere, n.isLine())
 }
@@ -146,14 +151,16 @@ func (l *limit) isBrokenBy(before, now *family) bool {
 	case slices.Contains(l.within, before.state):
 		return false
 	}
-	return l.adds && l.tally.hasMore(now, before) || l.removes && l.tally.hasMore(before, now)
+	isAdded := l.adds && l.tally.hasMore(now, before)
+	return isAdded || l.removes && l.tally.hasMore(before, now)
 }
 
 // hasMore reports whether a row counts in one family that the other lacks, or has with another amount.
 func (t *tally) hasMore(f, other *family) bool {
 	main := t.of.main()
 	isAlike := func(a, b *stored) bool {
-		return t.counts(b) && a.key == b.key && (main == nil || main.of(a.values) == main.of(b.values))
+		hasAmount := main == nil || main.of(a.values) == main.of(b.values)
+		return t.counts(b) && a.key == b.key && hasAmount
 	}
 	return slices.ContainsFunc(f.below[t.of], func(r *stored) bool {
 		return t.counts(r) && !slices.ContainsFunc(other.below[t.of], func(o *stored) bool { return isAlike(r, o) })

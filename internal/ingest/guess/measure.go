@@ -193,13 +193,15 @@ func (n *Node) isMoney(m *measure) bool {
 		return m.main || slices.ContainsFunc(n.measures, isItsPrice)
 	}
 	isCharge := chargeWords.ends(m.name()) // it may have too few values to look like an amount
-	return isCharge || m.major && !quantityWords.in(m.name()) && !vocabularyOf("count attempt").in(m.name())
+	countsThings := quantityWords.in(m.name()) || vocabularyOf("count attempt").in(m.name())
+	return isCharge || m.major && !countsThings
 }
 
 // isTaken reports whether the name of a column says that it has money which was paid, or paid back.
 func (n *Node) isTaken(m *measure) bool {
 	mayHaveIt := n.Parent == nil || moneyWords.in(n.Table.Name)
-	return mayHaveIt && m.major && (paidWords.in(m.name()) || refundWords.in(m.name()))
+	isNamed := paidWords.in(m.name()) || refundWords.in(m.name())
+	return mayHaveIt && m.major && isNamed
 }
 
 // familyOf is the same for a price and its products, which are equal as long as each quantity is 1.
@@ -347,7 +349,8 @@ func (t *tally) sumGauge(m *measure) *gauge {
 	g.Main = m.main
 	g.Money = n.isMoney(m)
 	g.Moves = m.main && t.movesMoney() || n.isTaken(m)
-	g.Returns = g.Moves && (refundWords.in(t.name) && !refundWords.in(t.label) || refundWords.in(m.name()))
+	hasRefunds := refundWords.in(t.name) && !refundWords.in(t.label)
+	g.Returns = g.Moves && (hasRefunds || refundWords.in(m.name()))
 	g.Signed = above && below
 	g.Inexact = n.isInexact(m)
 	if !m.main {
@@ -372,5 +375,6 @@ func (n *Node) movesMoney() bool {
 // movesMoney tells the kinds of a table apart: an authorisation moves nothing, and a capture does.
 func (t *tally) movesMoney() bool {
 	isNamed := paidWords.in(t.kind) || refundWords.in(t.kind)
-	return t.of.movesMoney() && !reservedWords.in(t.kind) || isNamed && moneyWords.in(t.of.Table.Name)
+	isOfKind := isNamed && moneyWords.in(t.of.Table.Name)
+	return t.of.movesMoney() && !reservedWords.in(t.kind) || isOfKind
 }

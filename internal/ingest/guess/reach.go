@@ -57,7 +57,8 @@ func (gs *Guards) Unguarded(n *Node) []string {
 		if slices.Contains(n.StateColumns(), c.Name) || n.passage || slices.ContainsFunc(gs.All, isRead) {
 			return false
 		}
-		isHidden := totalWords.in(c.Name) && (c.Generated || c.Kind == schema.JSON && len(n.numbers) == 0)
+		isUnread := c.Generated || c.Kind == schema.JSON && len(n.numbers) == 0
+		isHidden := totalWords.in(c.Name) && isUnread
 		return isHidden || isPromisingColumn(n.Table, c)
 	})
 	return append(columns, gs.unread[n.Table]...)

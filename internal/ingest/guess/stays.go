@@ -47,7 +47,8 @@ func (g *Guard) Stays() (stays []Stay) {
 // a primary key are steps, but they have no totals.
 func (p *Plan) baseTallies(n *Node) []*tally {
 	tallies := where(n.measured.tallies, func(t *tally) bool {
-		return t.isBase() && (p.isForced(t.of) || t.of.main() != nil || t.of.HasInstances())
+		isWanted := p.isForced(t.of) || t.of.main() != nil || t.of.HasInstances()
+		return t.isBase() && isWanted
 	})
 	for _, child := range p.children(n) {
 		if len(child.Table.Key) == 0 && child.main() != nil && child.keyOfParent() != nil {

@@ -146,7 +146,8 @@ func (n *Node) kind() (best *axis, ordered bool) {
 			score++
 		}
 		hasRefunds := slices.ContainsFunc(state{a}.values(n.seen.latest), refundWords.in)
-		if (hasRefunds || n.goTogether(a.column)) && (score > 0 || !n.isLine()) {
+		mayOrder := score > 0 || !n.isLine()
+		if mayOrder && (hasRefunds || n.goTogether(a.column)) {
 			score += 2
 		}
 		if score > most {

@@ -44,15 +44,19 @@ func (n *Node) clockOf(u usage) clock {
 			}
 			isSet := len(entries) > 0 && !slices.ContainsFunc(entries, keeps)
 			isNamed := len(entries) == 0 && markName(column.Name) == plain(state)
-			return isMilestone(column) && isTime(column) && column.Name != c.due && (isSet || isNamed)
+			isStamp := isMilestone(column) && isTime(column) && column.Name != c.due
+			return isStamp && (isSet || isNamed)
 		})...)
 	}
 	return c
 }
 
 func (n *Node) dueColumn() string {
+	if n.journal != nil {
+		return ""
+	}
 	return cmp.Or(columnNames(n.Table, func(c schema.Column) bool {
-		return isTime(c) && dueWords.in(c.Name) && !bookkeepingWords.in(c.Name) && n.journal == nil
+		return isTime(c) && dueWords.in(c.Name) && !bookkeepingWords.in(c.Name)
 	})...)
 }
 

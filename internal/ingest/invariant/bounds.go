@@ -100,8 +100,12 @@ func (f *finder) questionOf(c claim) Question {
 	a, b := c.left[0], c.right[0]
 	isRefund := f.suggests(a, returns)
 	hasPayments := slices.ContainsFunc(f.quantities, isPaid) // they are the better limit, since the total may lack a part
+	boundsRefunds := isTotal(b)
+	if hasPayments {
+		boundsRefunds = f.suggests(b, isPaid)
+	}
 	switch {
-	case isRefund && hasPayments && f.suggests(b, isPaid), isRefund && !hasPayments && isTotal(b):
+	case isRefund && boundsRefunds:
 		return RefundsWithin
 	case !isRefund && isTotal(b) && f.suggests(a, moves):
 		return PaidOnce

@@ -118,7 +118,8 @@ func (s *tableSource) mayBeEventTime(rows [][]string, r *rival) bool {
 	isCoarser := r.clockAt < 0 && hasDays(rows, at) && s.refines(rows, s.timeAt, at)
 	wrapper := s.wrapperColumns()
 	isArrival := slices.Contains(wrapper, at) && !slices.Contains(wrapper, s.timeAt) && s.soundsLikeTime(s.timeAt)
-	return s.isOtherTime(s.timeAt) || !(s.isOtherTime(at) || isCoarser || isArrival)
+	isHarmless := s.isOtherTime(at) || isCoarser || isArrival
+	return s.isOtherTime(s.timeAt) || !isHarmless
 }
 
 // compareRivals notes which columns have several values in the case n. chosen is the time of the row.

@@ -108,7 +108,8 @@ func (p probe) keeps(t trait, r run) (kept, has bool) {
 		}
 		applies := isExempt == no || isExempt == unknown
 		kept = kept || applies
-		has = has || truths[0][place] == yes && (applies || !t.lasts)
+		speaksAgainst := applies || !t.lasts
+		has = has || truths[0][place] == yes && speaksAgainst
 	}
 	return kept, has
 }
