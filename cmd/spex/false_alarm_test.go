@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/transport/rpc"
 )
 
@@ -166,6 +167,19 @@ func TestAFalseAlarmRaisesItsTimeLimit(t *testing.T) {
 	}
 }
 
+var errDenied = status.Error(codes.PermissionDenied, "not now")
+
+// withoutApply serves all requests but those that apply a specification.
+func withoutApply(t *testing.T, s *server.Server) address {
+	refuse := func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		if strings.HasSuffix(info.FullMethod, "/ApplySpecification") {
+			return errDenied
+		}
+		return next(srv, stream)
+	}
+	return listen(t, rpc.NewAPIServer(s.Node(), rpc.APIOptions{ServerOptions: []grpc.ServerOption{grpc.ChainStreamInterceptor(refuse)}}))
+}
+
 func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {
 	server := startServer(t)
 	s := newAlarms(t, server, alarmingOrder)
@@ -190,19 +204,12 @@ func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {
 	s.write("copy.yaml", before+"history_limit: 5\n")
 	changesNothing(" copy.yaml", cli.ExitNo, "differs from version 1")
 
-	denied := status.Error(codes.PermissionDenied, "not now")
-	refuse := func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		if strings.HasSuffix(info.FullMethod, "/ApplySpecification") {
-			return denied
-		}
-		return next(srv, stream)
-	}
-	noApply := listen(t, rpc.NewAPIServer(server.Node(), rpc.APIOptions{ServerOptions: []grpc.ServerOption{grpc.ChainStreamInterceptor(refuse)}}))
+	noApply := withoutApply(t, server)
 	changesNothing(" --addr "+noApply.Addr(), cli.ExitFailed, "is unchanged, since applying it failed")
 
 	noMigration := withFault(t, server, func(req any, serve func() (any, error)) (any, error) {
 		if _, migrates := req.(*spexv1.MigrateInstancesRequest); migrates {
-			return nil, denied
+			return nil, errDenied
 		}
 		return serve()
 	})

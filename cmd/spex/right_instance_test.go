@@ -79,6 +79,28 @@ func TestARightInstanceKeepsTheRuleForAllOthers(t *testing.T) {
 		s.order("b", "card", 9, true)
 		s.order("c", "card", 8, false)
 	})
+	t.Run("unless-undeclared", func(t *testing.T) {
+		s := newAlarms(t, server, coveredOrder)
+		s.order("a", "gift", 0, false)
+		s.says("spec amend --instance a --dry-run", cli.ExitOK, "too few other instances")
+		s.says(`spec amend --instance a --unless 'meta.method == "gift"'`, cli.ExitOK, "is fixed")
+		s.order("b", "gift", 0, true)
+		s.order("c", "card", 0, false)
+	})
+	t.Run("child-row", func(t *testing.T) {
+		s := newAlarms(t, server, `transitions: [[new, send, sent], {action: [add_pay, remove_pay, commit], in: any}]
+data: {amount: number}
+rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_pay.amount == 10}]
+`)
+		for i := range 12 {
+			s.steps(fmt.Sprintf("init order o%d; o%[1]d add_pay --data amount=10 --data method=card; o%[1]d send", i))
+		}
+		const invoice = "_pay --data amount=0 --data method=invoice"
+		s.steps("init order a; a add" + invoice + "; !a send")
+		s.says("spec amend --instance a", cli.ExitOK, "the method of a pay is invoice")
+		s.steps("init order b; b add" + invoice + "; b send")
+		s.steps("init order c; c add" + invoice + "; c remove" + invoice + "; !c send")
+	})
 	t.Run("new-state", func(t *testing.T) {
 		s := newAlarms(t, server, "transitions: [[new, send, sent], {action: edit, in: any}]\nrules: [{name: early, action: edit, require: state == \"new\"}]\n")
 		s.steps("init order a; a send; !a reopen draft; !a edit")
@@ -124,4 +146,11 @@ func TestARightInstanceMustHaveDeviated(t *testing.T) {
 	s.says("spec amend --instance good-1", cli.ExitNo, "has no deviation")
 	s.says("spec amend --instance good-1 --accept 0123456789", cli.ExitUsage)
 	s.says("spec amend --unless true", cli.ExitUsage, "is for --instance")
+}
+
+func TestAFailedAcceptanceClaimsNoChange(t *testing.T) {
+	server := startServer(t)
+	s := newShop(t, server)
+	s.order("a", "transfer", 9, false)
+	s.says("spec amend --instance a --addr "+withoutApply(t, server).Addr(), cli.ExitFailed, "nothing is written", "!amended", "!is fixed")
 }

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -73,6 +74,11 @@ func TestARarePathCostsOneCommandAndHidesNoFault(t *testing.T) {
 	starts(2)
 	play("update payments set status = 'booked' where ticket_id in (6, 70)")
 	run(0, gate)
+
+	// The new state counts wherever the captured payments do.
+	if ignoring := regexp.MustCompile(`once: .*"captured".*\n *(#.*\n *)*ignore: .*booked`).FindString(run(0, "cat out/mapping.yaml")); ignoring != "" {
+		t.Error(ignoring)
+	}
 
 	play("call sell(1, 'web', 40)")
 	play("delete from payments where ticket_id = 5")

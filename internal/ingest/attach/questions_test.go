@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/testkit/tables"
 )
 
 // answerTo returns the rule that answers a question, or else why there is none.
@@ -105,5 +107,24 @@ func TestOnlyColumnsWithFewPlainValuesAreSent(t *testing.T) {
 		if strings.Contains(text, word) != wanted {
 			t.Errorf("%s is wanted: %t\n%s", word, wanted, text)
 		}
+	}
+}
+
+// Each stay has a room, so the kinds of its lines go together. A kind that comes later must count too.
+func TestLinesAddUpOverAllKinds(t *testing.T) {
+	t.Parallel()
+	app := &application{
+		db: tables.New("stays: *id status:text total:decimal\nstay_lines: *id stay_id>stays kind:text price:decimal"),
+		transactions: map[string]string{
+			"plain": "+stays # booked {a}; +stay_lines #1 # room {a}",
+			"meal":  "+stays # booked {a+b}; +stay_lines #1 # room {a}; +stay_lines #2 # meal {b}",
+			"leave": "stays # status=left",
+		},
+		lists:  map[string][]string{"healthy": {"plain leave", "meal leave"}},
+		random: rand.New(rand.NewPCG(1, 1)),
+	}
+	r := app.attach(t, app.traffic(t, 100))
+	if rule, why := answerTo(t, r, invariant.LinesAddUp); !strings.HasSuffix(rule.Says, "total equals the sum of stay_lines.price.") {
+		t.Errorf("%q %s", rule.Says, why)
 	}
 }

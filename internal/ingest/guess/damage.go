@@ -124,7 +124,8 @@ func (n *Node) amountsThatMatter() (columns []string) {
 	for _, m := range n.measures {
 		isCounter := !m.major && len(n.seen.changesOf(m.columns[0])) >= few
 		isOfChild := n.isTaken(m) || quantityWords.in(m.name())
-		isAmount := m.major && (n.Parent == nil || isOfChild)
+		isMoney := m.major || m.isCharge()
+		isAmount := isMoney && (n.Parent == nil || isOfChild)
 		matters := !m.product && (isCounter || isAmount)
 		if m.main || matters {
 			columns = append(columns, m.columns...)

@@ -192,9 +192,17 @@ func (n *Node) isMoney(m *measure) bool {
 		isItsPrice := func(o *measure) bool { return o.String() == m.columns[1] && n.isMoney(o) }
 		return m.main || slices.ContainsFunc(n.measures, isItsPrice)
 	}
-	isCharge := chargeWords.ends(m.name()) // it may have too few values to look like an amount
 	countsThings := quantityWords.in(m.name()) || vocabularyOf("count attempt").in(m.name())
-	return isCharge || m.major && !countsThings
+	return m.isCharge() || m.major && !countsThings
+}
+
+// isCharge reports whether a column is added to a price, or taken off it. It may have too few values to look like an amount.
+func (m *measure) isCharge() bool {
+	// total_with_tax is a total, and tax_total is none.
+	name := words(m.name())
+	at := slices.IndexFunc(name, chargeWords.has)
+	isNamed := at >= 0 && !slices.ContainsFunc(name[:at], amountWords.has)
+	return isNamed && !m.product && !m.main
 }
 
 // isTaken reports whether the name of a column says that it has money which was paid, or paid back.
@@ -213,7 +221,7 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 		q := invariant.Quantity{
 			Name: m.name(), Says: m.String(), Plus: m.formula(operand), Family: n.familyOf(m),
 			Main: m.main, Returns: refundWords.in(m.name()) && m.major, Limit: limitWords.in(m.name()), Signed: m.major, Inexact: n.isInexact(m),
-			Money: n.isMoney(m), Moves: !m.main && n.isTaken(m),
+			Money: n.isMoney(m), Charge: m.isCharge(), Moves: !m.main && n.isTaken(m),
 		}
 		if m.product && !m.main {
 			q.Rank = invariant.Minor

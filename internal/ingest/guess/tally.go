@@ -113,7 +113,7 @@ func (n *Node) parts() []part {
 	if kind == nil {
 		return parts
 	}
-	parts[0].incidental = ordered && !n.hasBothSigns(main)
+	parts[0].incidental = ordered && !n.hasBothSigns(main) && !n.isLine()
 	values := state{kind}.values(n.seen.latest)
 	for _, value := range values {
 		parts = append(parts, part{

@@ -74,8 +74,8 @@ func (g *Guard) addTraits() {
 	changes := func(d *datum) bool { return len(d.of.seen.changesOf(d.columns[0])) > 0 }
 	data := where(g.traits(rowAction), changes)
 	for _, t := range g.tallies {
-		if t.isBase() && len(t.of.Table.Key) > 0 {
-			data = append(data, where(t.of.traits(t.add()), func(d *datum) bool { return !changes(d) })...)
+		if len(t.of.Table.Key) > 0 {
+			data = append(data, slices.DeleteFunc(t.of.traits(t.add()), changes)...)
 		}
 	}
 	for _, d := range data {

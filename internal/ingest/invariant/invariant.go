@@ -73,6 +73,8 @@ type Quantity struct {
 	Limit, Signed, Inexact bool
 	// Line is set for rows that come and go as the items of a cart do, and Money for an amount that is no number of things.
 	Line, Money bool
+	// Charge is set for money such as postage or a discount, which is no total.
+	Charge bool
 	// Stamp is set for a flag that says whether a time is set, and Failed for rows that were declined or called off.
 	Stamp, Failed bool
 }

@@ -69,7 +69,7 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 		answers = append(answers, bound(PaidOnce))
 	}
 	lines := where(prices, func(q *Quantity) bool { return q.Line })
-	if len(lines) > 0 && slices.ContainsFunc(prices, (*Quantity).isOwn) {
+	if len(lines) > 0 && slices.ContainsFunc(prices, mayBeTotal) {
 		answers = append(answers, f.linesAddUp(totals(prices, lines), calledOff))
 	}
 	if len(refunds) > 0 {
@@ -141,6 +141,8 @@ func settlements(prices, paid, refunds []*Quantity) iter.Seq[claim] {
 	}
 }
 
+func mayBeTotal(q *Quantity) bool { return q.isOwn() && !q.Charge }
+
 // totals yields the ways in which a column may be the sum of lines, with up to two amounts such as postage or a discount.
 func totals(prices, lines []*Quantity) iter.Seq[claim] {
 	others := where(prices, func(q *Quantity) bool { return q.isOwn() || q.Main })
@@ -154,7 +156,7 @@ func totals(prices, lines []*Quantity) iter.Seq[claim] {
 			extras = append(extras, b.and(a))
 		}
 	}
-	columns := where(prices, (*Quantity).isOwn)
+	columns := where(prices, mayBeTotal)
 	return func(yield func(claim) bool) {
 		for _, extra := range extras {
 			for _, total := range columns {

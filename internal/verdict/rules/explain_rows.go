@@ -32,6 +32,9 @@ func (s *Set) Amounts(action string, data Data) (list []Amount) {
 			if t.Op != "sum" || t.Action != action || t.Type == typesv1.DataType_DATA_TYPE_DURATION {
 				continue
 			}
+			if slices.ContainsFunc(t.Term, func(in *typesv1.TermInstruction) bool { return in.Op == "?:" }) { // it selects rows, and is no amount
+				continue
+			}
 			a := Amount{Name: summand(t)}
 			c := check{Step: &Step{Action: action, Data: data}}
 			if v := c.counted(u.rule, t, value{}); v.unknown == nil {

@@ -3,12 +3,14 @@ package falsealarm
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 )
 
@@ -21,6 +23,9 @@ func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string
 	i := ruleIndex(e.Draft.Spec, name)
 	rule := e.Draft.Spec.Rules[i]
 	if a.Unless != "" {
+		if err := declareTexts(e.Draft, r, a.Unless); err != nil {
+			return err
+		}
 		return e.Draft.SetWhen(i, both(rule.When, "!("+a.Unless+")"), a.Unless, a.Comment)
 	}
 	others, err := a.peers(ctx, r.GetSpec())
@@ -28,7 +33,7 @@ func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string
 		return err
 	}
 	others = slices.DeleteFunc(others, func(o run) bool { return len(o.offences(name)) > 0 })
-	for _, t := range (traitFinder{e.Draft.Spec, rule, others, s.states}).traits(r, places) {
+	for _, t := range (traitFinder{e.Draft.Spec, rule, others, s.states, a.Mapping != nil}).traits(r, places) {
 		p, err := newProbe(e.Draft.Spec, rule, []string{t.is, exemption(rule)}, t.fields()...)
 		if err != nil { // such as data at the beginning of an instance
 			continue
@@ -53,12 +58,39 @@ func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string
 		}
 		return e.Draft.SetWhen(i, both(rule.When, t.isNot), t.says, a.Comment)
 	}
-	warning := fmt.Sprintf("where a rule names %s, nothing sets it apart from the instances that keep the rule, so the next one like it "+
-		"is an alarm again: if you know what does, name it with --unless", r.GetId())
+	why := "nothing sets it apart from the instances that keep the rule"
+	if len(slices.DeleteFunc(others, func(o run) bool { return len(o.steps) < 2 })) < enoughKept {
+		why = "too few other instances have taken steps to show what sets it apart"
+	}
+	warning := fmt.Sprintf("where a rule names %s, %s, so the next one like it is an alarm again: if you know what does, name it with --unless",
+		r.GetId(), why)
 	if !slices.Contains(e.Draft.Warnings, warning) {
 		e.Draft.Warnings = append(e.Draft.Warnings, warning)
 	}
 	return e.Draft.SetWhen(i, withoutInstance(rule.When, r.GetId()), "the instance is "+r.GetId(), a.Comment)
+}
+
+var member = regexp.MustCompile(`\.(\w+)`)
+
+// declareTexts declares the fields that a condition names, and in which an instance has a text.
+func declareTexts(d *amend.Draft, r run, condition string) error {
+	values := map[string]string{}
+	maps.Copy(values, r.GetMeta())
+	for _, step := range r.steps {
+		maps.Copy(values, step.GetData())
+	}
+	for _, found := range member.FindAllStringSubmatch(condition, -1) {
+		field := found[1]
+		value, has := values[field]
+		_, notNumber := strconv.ParseFloat(value, 64)
+		if !has || notNumber == nil || d.Spec.Data[field] != 0 {
+			continue
+		}
+		if err := d.DeclareText(field); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // peers returns a sample of the instances of a specification. It prefers those with steps: an adopted row shows only its metadata.

@@ -195,6 +195,9 @@ func (a *Acceptance) mapStates(ctx context.Context, owner, child run) error {
 				return err
 			}
 		}
+		if err := a.countInWider(lacking, expression, step.GetState()); err != nil {
+			return err
+		}
 		if err := a.ignore(lacking, expression, step.GetState()); err != nil {
 			return err
 		}
@@ -222,6 +225,27 @@ func (a *Acceptance) countIfBetter(ctx context.Context, owner run, steps []int, 
 		a.Mapping = counting
 	}
 	return err
+}
+
+// countInWider lets a new state that counts like some others also count in each of the steps that has all those others.
+func (a *Acceptance) countInWider(steps []int, expression, state string) (err error) {
+	for _, narrow := range steps {
+		alike, _ := a.Mapping.Steps[narrow].Counted(expression)
+		if !slices.Contains(alike, state) {
+			continue
+		}
+		for _, i := range steps {
+			counted, _ := a.Mapping.Steps[i].Counted(expression)
+			isMissing := func(value string) bool { return value != state && !slices.Contains(counted, value) }
+			if slices.Contains(counted, state) || slices.ContainsFunc(alike, isMissing) {
+				continue
+			}
+			if a.Mapping, err = a.Mapping.Count(i, expression, state, a.Comment); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // ignore lists a value in those of some steps that lack it, so that its rows are not reported as unchecked.

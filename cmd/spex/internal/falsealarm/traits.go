@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,6 +43,8 @@ type traitFinder struct {
 	// others is a sample, and states has those that the specification had before the acceptance.
 	others []run
 	states []string
+	// isMapped is set if a mapping gives the steps.
+	isMapped bool
 }
 
 // traits returns those that an instance has at the steps which break the rule, the likeliest causes first.
@@ -58,18 +62,24 @@ func (f traitFinder) traits(r run, places []int) []trait {
 	ofStates := f.ofStates(slices.Compact(slices.Sorted(slices.Values(states))), first)
 	var counts []trait
 	seen := map[string]bool{}
+	table := lookup.New(f.spec.Proto())
+	encoding := rowsteps.Of(lookup.Stays(f.spec.Proto()))
 	for _, step := range slices.Backward(r.steps[:places[0]]) {
 		action := step.GetAction()
 		hasTotals := len(f.rule.Per)+len(f.rule.ForEvery) == 0 && slices.Contains(f.spec.Actions(), action)
-		if !hasTotals {
+		// Existing rows do not tell which transitions came before, so a rule that asks for one would be unchecked for all of them.
+		if !hasTotals || f.isMapped && table.Moves(action) {
 			continue
 		}
 		lasting = append(lasting, f.ofRows(step)...)
-		if !seen[action] {
-			seen[action] = true
-			passing = append(passing, f.ofData(rules.Path("last", action), step, true)...)
-			counts = append(counts, f.ofAction(action)...)
+		if seen[action] {
+			continue
 		}
+		seen[action] = true
+		if encoding[action].Kind != rowsteps.Remove { // a row that has gone excuses nothing by its values
+			passing = append(passing, f.ofData(rules.Path("last", action), step, true)...)
+		}
+		counts = append(counts, f.ofAction(action, encoding[action])...)
 	}
 	byValues := func(a, b trait) int { return cmp.Compare(a.values, b.values) }
 	slices.SortStableFunc(lasting, byValues)
@@ -172,13 +182,18 @@ func (f traitFinder) ofRows(step *spexv1.Step) (traits []trait) {
 	if !adds {
 		return nil
 	}
+	add, remove := rowsteps.Actions(row)
 	for _, field := range slices.Sorted(maps.Keys(step.GetData())) {
 		value := step.GetData()[field]
 		literal := f.literal(field, value)
 		if literal == "" || literal == "0" {
 			continue
 		}
-		count := fmt.Sprintf("sum(%q, %s ? 1 : 0)", step.GetAction(), comparison(rules.Path("data", field), literal, true).is)
+		has := comparison(rules.Path("data", field), literal, true).is
+		count := fmt.Sprintf("sum(%q, %s ? 1 : 0)", add, has)
+		if slices.Contains(f.spec.Actions(), remove) { // a row that has gone excuses nothing
+			count += fmt.Sprintf(" - sum(%q, %s ? 1 : 0)", remove, has)
+		}
 		traits = append(traits, trait{
 			is: count + " > 0", isNot: count + " == 0", says: fmt.Sprintf("the %s of a %s is %s", field, row, value),
 			field: field, lasts: true, values: f.valuesOf(step.GetAction(), field),
@@ -188,12 +203,19 @@ func (f traitFinder) ofRows(step *spexv1.Step) (traits []trait) {
 }
 
 // ofAction leaves out an action that the rule counts: that it has happened is the fault itself.
-func (f traitFinder) ofAction(action string) []trait {
+func (f traitFinder) ofAction(action string, m rowsteps.Meaning) []trait {
 	if strings.Contains(f.rule.Require, action) || slices.Contains(f.rule.Actions, action) {
 		return nil
 	}
 	count := rules.Path("count", action)
-	return []trait{{is: count + " > 0", isNot: count + " == 0", says: "a step " + action + " came before"}}
+	t := trait{is: count + " > 0", isNot: count + " == 0", says: "a step " + action + " came before"}
+	switch m.Kind {
+	case rowsteps.Add:
+		t.says = "it has ever had a " + m.Name
+	case rowsteps.Remove:
+		t.says = "a " + m.Name + " was ever changed or removed"
+	}
+	return []trait{t}
 }
 
 // ofStates takes the state of a step from its data if it has it there, as the step of a row does.

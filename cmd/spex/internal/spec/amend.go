@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/filelock"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -234,8 +236,19 @@ func replaceFile(file string, old, next []byte) error {
 	if !info.Mode().IsRegular() || info.Mode().Perm()&0o200 == 0 {
 		return fmt.Errorf("%s is read-only, or not a regular file: make it writable, or amend a copy", file)
 	}
+	changed := fmt.Errorf("%s was changed meanwhile, so nothing is written: run the command again", file)
+	// Without the lock, two commands could both find the old text. It lies elsewhere, so that nobody commits it.
+	absolute, _ := filepath.Abs(path) // without it, all files share a lock
+	name := fmt.Sprintf("spex-amend-%d-%x.lock", os.Getuid(), crc32.ChecksumIEEE([]byte(absolute)))
+	lock, err := filelock.Lock(filepath.Join(os.TempDir(), name))
+	if errors.Is(err, filelock.ErrHeld) {
+		return changed
+	}
+	if err == nil { // a machine without a writable directory for it can still amend
+		defer lock.Close()
+	}
 	if now, err := specfile.Read(path); err != nil || !bytes.Equal(now, old) {
-		return cmp.Or(err, fmt.Errorf("%s was changed meanwhile, so nothing is written: run the command again", file))
+		return cmp.Or(err, changed)
 	}
 	return atomicfile.WriteFile(path, next, info.Mode().Perm())
 }

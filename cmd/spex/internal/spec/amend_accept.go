@@ -218,11 +218,11 @@ func (r *falseAlarm) comment(d *spexv1.DeviationInfo, now time.Time) string {
 // apply changes the file and the cluster. The file comes first, because only it can be taken back without a trace.
 func (r *falseAlarm) apply(ctx context.Context) error {
 	file := r.out.File
-	r.out.Written = !bytes.Equal(r.document, r.amended)
-	if r.out.Written {
+	if !bytes.Equal(r.document, r.amended) {
 		if err := replaceFile(file, r.document, r.amended); err != nil {
 			return err
 		}
+		r.out.Written = true
 	}
 	resp, err := r.client.ApplySpecification(ctx, r.next.Proto())
 	if err != nil {
@@ -230,6 +230,7 @@ func (r *falseAlarm) apply(ctx context.Context) error {
 			if undo := replaceFile(file, r.amended, r.document); undo != nil {
 				return fmt.Errorf("%s is amended, but applying it failed: %w", file, errors.Join(err, undo))
 			}
+			r.out.Written = false
 		}
 		return fmt.Errorf("%s is unchanged, since applying it failed: %w", file, err)
 	}

@@ -24,6 +24,7 @@ type rightInstanceJSON struct {
 	Instance       string           `json:"instance"`        // its id
 	Specs          []falseAlarmJSON `json:"specs"`           // the specifications in which it or its rows have deviated
 	Mapping        string           `json:"mapping"`         // the file of its mapping; empty without one
+	MappingWritten bool             `json:"mapping_written"` // that file was changed; never with `--dry-run`
 	MappingChanges []string         `json:"mapping_changes"` // the changes of that file, in words
 	Outcomes       []outcomeJSON    `json:"outcomes"`        // what becomes of its deviations
 }
@@ -150,10 +151,10 @@ func (r *rightInstance) writeMapping() error {
 		err = replaceFile(r.out.Mapping, r.mapping.Document, revised.Document)
 	}
 	if err != nil {
-		r.Mapping = r.mapping
 		return fmt.Errorf("%s: %w", r.out.Mapping, err)
 	}
 	r.Mapping = revised
+	r.out.MappingWritten = true
 	return nil
 }
 
@@ -195,7 +196,7 @@ func (r *rightInstance) draw(w io.Writer, p cli.Painter) {
 		}
 	}
 	switch changes := r.out.MappingChanges; {
-	case len(changes) > 0 && r.flags.dryRun:
+	case len(changes) > 0 && !r.out.MappingWritten:
 		cli.Printf(w, "%s: nothing is written; these would be the changes\n", r.out.Mapping)
 	case len(changes) > 0:
 		cli.Printf(w, "%s: %s\n", r.out.Mapping, p.Paint(cli.Good, "amended"))

@@ -1,6 +1,8 @@
 package spec
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -18,5 +20,21 @@ func TestManyImpliedStaysHideNoChangeOfState(t *testing.T) {
 	got := b.String()
 	if strings.Count(got, "\n") != 5 || !strings.Contains(got, "archived --[cancel]-> cancelled") || !strings.Contains(got, "+ 2 more") {
 		t.Error(got)
+	}
+}
+
+func TestOfTwoAmendmentsAtOnceOnlyOneIsWritten(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "order.yaml")
+	for range 50 {
+		if err := os.WriteFile(file, []byte("old"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		results := make(chan error)
+		for _, text := range []string{"one", "other"} {
+			go func() { results <- replaceFile(file, []byte("old"), []byte(text)) }()
+		}
+		if first, second := <-results, <-results; (first == nil) == (second == nil) {
+			t.Fatalf("they end with %v and %v", first, second)
+		}
 	}
 }
