@@ -99,9 +99,10 @@ func TestAttach(t *testing.T) {
 	d.endWatch(watch, "order_fees")
 	d.sql(`delete from "order" where id = 0`)
 	overRefunded := "payment-" + d.sql(`select id from payments where "orderId" = 13`)[0][0]
-	expectParts(t, watch.output(), overRefunded+" breaks refund-within-amount", "1 row could not be mapped", "order.net_amount", "since order_fees was truncated")
-	if _, summary, _ := strings.Cut(watch.output(), "\nGuarded"); strings.Count(summary, "\n") > 25 {
-		t.Errorf("the summary does not fit on a screen:%s", summary)
+	expectParts(t, watch.output(), overRefunded+" breaks refunds-within-payments", "1 row could not be mapped", "order.net_amount", "since order_fees was truncated")
+	_, summary, _ := strings.Cut(watch.output(), "\nGuarded")
+	if answers := strings.Count(summary, "? "); answers != 6 || strings.Count(summary, "\n")-answers > 25 {
+		t.Errorf("the summary lacks an answer, or the rest does not fit on a screen:%s", summary)
 	}
 	report := run(0, "cat 'my shop/report.txt'", "is at most goods plus shippingCost", "order_history", "users: it refers to order",
 		"goods equals the sum of order_lines.quantity*unit_price", "ledger: ", "order_fees: no row was seen",
@@ -243,7 +244,7 @@ insert into payments (order_id, status, amount) select id, (array['settled', 'fa
 	d.sql("insert into payments (order_id, status, amount) values (8, 'booked', 1)")
 	d.awaitSlot()
 	list := strings.Join(strings.Fields(run("spex deviations")), " ")
-	expectParts(t, list, `of "order-2" breaks rule "payment-within-total"`, `deleted in the state "open"`, "add booked to ignore", "are in no total")
+	expectParts(t, list, `of "order-2" breaks rule "payments-within-total"`, `deleted in the state "open"`, "add booked to ignore", "are in no total")
 	if strings.Contains(list, "order-6") || strings.Contains(list, `" is unchecked`) {
 		t.Error(list)
 	}

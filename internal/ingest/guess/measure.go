@@ -69,6 +69,9 @@ func (s *measurements) hasRoom(id string) bool {
 }
 
 func (s *measurements) take(id string, f *family, watched bool) {
+	if f.state != "" && spec.CheckState("", f.state) != nil { // the mapping skips such a row, so no rule may name its state
+		return
+	}
 	m := measurement{family: f}
 	m.Moment = invariant.Moment{State: f.state, Watched: watched, Shipped: slices.Contains(s.shipped, f.state), CalledOff: isCalledOff(f.state)}
 	for _, g := range s.gauges {

@@ -27,10 +27,11 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	for _, warning := range s.warnings {
 		cli.Printf(w, "  %s\n", warning)
 	}
+	spared := ""
 	if s.SparedRules > 0 {
-		cli.Printf(w, "  %s held, but would find no further fault: --all-rules writes them.\n", cli.Plural(s.SparedRules, "more rule"))
+		spared = fmt.Sprintf(" --all-rules adds %d that would find no further fault.", s.SparedRules)
 	}
-	cli.Printf(w, "  The rules and all reasons are in %s.\n", s.Report)
+	cli.Printf(w, "  The rules and all reasons are in %s.%s\n", s.Report, spared)
 
 	var broken []string
 	rare := 0
