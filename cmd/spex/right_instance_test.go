@@ -97,7 +97,7 @@ rules: [{name: covered, action: send, require: sum.add_pay.amount - sum.remove_p
 		}
 		const invoice = "_pay --data amount=0 --data method=invoice"
 		s.steps("init order a; a add" + invoice + "; !a send")
-		s.says("spec amend --instance a", cli.ExitOK, "the method of a pay is invoice")
+		s.says("spec amend --instance a", cli.ExitOK, "a row of pay has the method invoice")
 		s.steps("init order b; b add" + invoice + "; b send")
 		s.steps("init order c; c add" + invoice + "; c remove" + invoice + "; !c send")
 	})

@@ -195,7 +195,7 @@ func (f traitFinder) ofRows(step *spexv1.Step) (traits []trait) {
 			count += fmt.Sprintf(" - sum(%q, %s ? 1 : 0)", remove, has)
 		}
 		traits = append(traits, trait{
-			is: count + " > 0", isNot: count + " == 0", says: fmt.Sprintf("the %s of a %s is %s", field, row, value),
+			is: count + " > 0", isNot: count + " == 0", says: fmt.Sprintf("a row of %s has the %s %s", row, field, value),
 			field: field, lasts: true, values: f.valuesOf(step.GetAction(), field),
 		})
 	}
@@ -211,9 +211,9 @@ func (f traitFinder) ofAction(action string, m rowsteps.Meaning) []trait {
 	t := trait{is: count + " > 0", isNot: count + " == 0", says: "a step " + action + " came before"}
 	switch m.Kind {
 	case rowsteps.Add:
-		t.says = "it has ever had a " + m.Name
+		t.says = "it has ever had a row of " + m.Name
 	case rowsteps.Remove:
-		t.says = "a " + m.Name + " was ever changed or removed"
+		t.says = "a row of " + m.Name + " was ever changed or removed"
 	}
 	return []trait{t}
 }
