@@ -56,7 +56,10 @@ insert into order_history select id, 'paid', '2026-01-01 10:00:00.5' from orders
 	d.awaitSlot()
 	states, flagged := d.histories()
 	listed := run("spex deviations")
-	if len(states) != 60 || !slices.Equal(slices.Sorted(maps.Keys(flagged)), []string{"order-no2", "order-no3"}) || !strings.Contains(listed, "2 deviations in 12 steps") {
+	if strings.Contains(listed, "never ran") {
+		t.Errorf("a rule waits for a row to go:\n%s", listed)
+	}
+	if len(states) != 60 || !slices.Equal(slices.Sorted(maps.Keys(flagged)), []string{"order-no2", "order-no3"}) || !strings.Contains(listed, "2 deviations in 14 steps") {
 		t.Errorf("%d instances, of which %v are flagged\n%s\n%s", len(states), flagged, listed, ingest.output())
 	}
 }

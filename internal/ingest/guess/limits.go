@@ -20,8 +20,8 @@ type limit struct {
 	adds, removes bool
 	// within has the states that allow it. Columns may also change on the way into those of entering.
 	within, entering []string
-	// isSeen is set if a column changed in the watch, and atCommit if the removals are counted at each commit.
-	isSeen, atCommit bool
+	// isSeen is set if a column changed in the watch.
+	isSeen bool
 	// counts is set if it only says that a column rises by 1 on the way into the state of entering.
 	counts bool
 }
@@ -85,23 +85,16 @@ func (n *Node) fixedKind() *axis {
 }
 
 // rowLimits returns one for the rows of a tally that come, and one for those that go.
-func (t *tally) rowLimits(u usage) []*limit {
-	allowing := func(action string) []string {
-		return where(u.states, func(state string) bool { return !t.isForbidden(action, state, u) })
-	}
-	adding := &limit{tally: t, adds: true, within: allowing(t.add())}
-	removing := &limit{tally: t, removes: true, within: allowing(t.remove())}
-	// A rule on an action that never happens would count as never checked. So it counts at each commit, or shares the rule of adding.
-	if _, removals := u.times("", t.remove()); removals == 0 {
-		goesOn := func(state string) bool { return !u.isFinal(state) && !isCalledOff(state) }
-		removing.atCommit = len(t.of.Table.Key) > 0 && !slices.ContainsFunc(removing.within, goesOn)
-		if !removing.atCommit && len(without(adding.within, removing.within)) == 0 {
-			adding.within = removing.within
+func (t *tally) rowLimits(u usage) (limits []*limit) {
+	for _, action := range []string{t.add(), t.remove()} {
+		l := &limit{tally: t, adds: action == t.add(), removes: action == t.remove()}
+		l.within = where(u.states, func(state string) bool { return !t.isForbidden(action, state, u) })
+		mayBeNever := l.removes && len(t.of.Table.Key) > 0
+		if len(l.within) < len(u.states) && (len(l.within) > 0 || mayBeNever) {
+			limits = append(limits, l)
 		}
 	}
-	return where([]*limit{adding, removing}, func(l *limit) bool {
-		return len(l.within) < len(u.states) && (len(l.within) > 0 || l.atCommit)
-	})
+	return limits
 }
 
 func (t *tally) isForbidden(action, state string, u usage) bool {
@@ -217,14 +210,10 @@ func (l *limit) rule(n *Node) proposal {
 	}
 	subject := t.qualified("Rows of " + t.of.Table.Name)
 	r.Description = fmt.Sprintf("%s are %s only in %s", subject, strings.Join(verbs, ", "), strings.Join(l.within, " or "))
-	if l.atCommit && !l.adds {
-		never := field("count", t.remove()) + " == 0"
+	if len(l.within) == 0 { // a rule on the action itself could never hold
 		r.Actions = []string{commitAction}
-		r.Require = never + " || " + r.Require
-		if len(l.within) == 0 {
-			r.Require = never
-			r.Description = subject + " are never changed or removed"
-		}
+		r.Require = field("count", t.remove()) + " == 0"
+		r.Description = subject + " are never changed or removed"
 	}
 	return proposal{Hint: mine.Hint{Rule: mine.Rule{Rule: r}, OneIn: rarely}, tallies: []*tally{t}}
 }

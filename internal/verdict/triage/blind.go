@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -183,6 +185,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
 			case listed && counts.GetUnchecked() > 0:
 			case f.Specs[c.Spec].cameWithRollout(r):
+			case onlyLimitsRemovals(newest.Definition, r):
 			case r.GetWhen() != "":
 				add(RuleNeverRan, c.Spec, 0, "Rule %q has decided nothing yet. It applies only when %s.", r.GetName(), strings.Join(strings.Fields(r.GetWhen()), " ")).Rule = r.GetName()
 			default:
@@ -294,4 +297,12 @@ func percent(part, whole uint64) string {
 		n = 99
 	}
 	return fmt.Sprintf("%d %%", n)
+}
+
+// onlyLimitsRemovals reports whether a rule is only about child rows that go. As with a forbidden transition, a correct system may
+// never take such a step.
+func onlyLimitsRemovals(def *typesv1.Specification, r *typesv1.Rule) bool {
+	encoding := rowsteps.Of(lookup.Stays(def))
+	isOther := func(action string) bool { return encoding[action].Kind != rowsteps.Remove }
+	return encoding != nil && !slices.ContainsFunc(r.GetActions(), isOther)
 }
