@@ -77,7 +77,8 @@ func drawTransactions(w io.Writer, p cli.Painter, history []stepJSON) {
 // transactionNotes returns what was found at the steps of a transaction, and then where it came from. Most transactions have no notes.
 func transactionNotes(steps []stepJSON) (notes []string) {
 	add := func(note string) {
-		if note = strings.TrimSpace(note); note != "" && !slices.Contains(notes, note) {
+		note = strings.TrimSpace(note)
+		if note != "" && !slices.Contains(notes, note) {
 			notes = append(notes, note)
 		}
 	}
