@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 const coveredOrder = `transitions:
@@ -153,4 +154,18 @@ func TestAFailedAcceptanceClaimsNoChange(t *testing.T) {
 	s := newShop(t, server)
 	s.order("a", "transfer", 9, false)
 	s.says("spec amend --instance a --addr "+withoutApply(t, server).Addr(), cli.ExitFailed, "nothing is written", "!amended", "!is fixed")
+}
+
+func TestAnAcceptanceNeedsTheWholeList(t *testing.T) {
+	server := startServer(t)
+	s := newShop(t, server)
+	s.order("a", "transfer", 9, false)
+	cutting := withFault(t, server, func(_ any, serve func() (any, error)) (any, error) {
+		resp, err := serve()
+		if list, isList := resp.(*spexv1.ListDeviationsResponse); isList && err == nil {
+			list.ListTruncated = true
+		}
+		return resp, err
+	})
+	s.says("spec amend --instance a --addr "+cutting.Addr(), cli.ExitNo, "too many deviations", "nothing is changed")
 }

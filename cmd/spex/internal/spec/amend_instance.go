@@ -96,6 +96,10 @@ func (r *rightInstance) prepare(ctx context.Context, search falsealarm.Search) e
 	}
 	r.List = func(ctx context.Context, name string) ([]*spexv1.DeviationInfo, error) {
 		resp, err := falsealarm.ListDeviations(ctx, r.app, r.Client, &spexv1.ListDeviationsRequest{Spec: name, Limit: api.MaxDeviations})
+		if resp.GetListTruncated() { // a marked deviation may be missing
+			return nil, cli.AnswerNo("%q has too many deviations to tell whether a marked one would be excused, so nothing is changed: "+
+				"end a deviation for all its instances with --accept", name)
+		}
 		return resp.GetList(), err
 	}
 	if err := r.Accept(ctx, id); err != nil {
