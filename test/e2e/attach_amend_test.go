@@ -5,6 +5,7 @@ package e2e
 import (
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -91,4 +92,8 @@ func TestARarePathCostsOneCommandAndHidesNoFault(t *testing.T) {
 		t.Errorf("a rare path is flagged again: %v", flagged)
 	}
 	run(1, gate)
+
+	// The summary covers all starts: only the first one has adopted the existing rows.
+	ingest.end(syscall.SIGTERM)
+	expectParts(t, ingest.output(), "160 adopted")
 }

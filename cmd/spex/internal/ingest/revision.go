@@ -16,11 +16,12 @@ import (
 const revisionEvery = 250 * time.Millisecond
 
 // follow runs a mapping. If that reads PostgreSQL, it starts again whenever the file gets another revision. The counts are those of
-// the last start.
+// all starts.
 func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Options, args []string) (ingest.Counts, error) {
 	if !options.Mapping.Source.Abilities().ReadsAllRows {
 		return RunPipeline(ctx, a, options, o.metricsListen, true)
 	}
+	var earlier ingest.Counts
 	for {
 		running, stop := context.WithCancel(ctx)
 		revised := make(chan *mapping.Mapping, 1)
@@ -30,6 +31,7 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 		}()
 		counts, err := RunPipeline(running, a, options, o.metricsListen, true)
 		stop()
+		counts = counts.After(earlier)
 		next := <-revised
 		if next == nil || ctx.Err() != nil {
 			return counts, err
@@ -38,6 +40,10 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 			options.Log.Warn("the run before the new revision has ended with an error", "error", err)
 		}
 		options.Log.Info("the mapping has another revision; starting again", "revision", next.Revision)
+		// The next start reads the waiting steps again, and counts them.
+		earlier = counts
+		earlier.Steps -= earlier.Waiting
+		earlier.Waiting = 0
 		options.Mapping, options.ReadAgain, options.Comparing.AtStart = next, false, false
 	}
 }
