@@ -20,6 +20,9 @@ http:
     - selector: spex.v1.InstanceService.TransitionBatch
       post: /v1/transitions:batch
       body: "*"
+    - selector: spex.v1.FlushService.FlushSteps
+      post: /v1/namespaces/{namespace}/transitions:flush
+      body: "*"
     - selector: spex.v1.InstanceService.TransitionStream
       post: /v1/transitions:stream
       body: "*"

@@ -596,7 +596,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -2262,7 +2262,11 @@ type Call struct {
 	//	*Call_Init
 	//	*Call_Batch
 	//	*Call_Delete
-	Request       isCall_Request `protobuf_oneof:"request"`
+	//	*Call_Flush
+	Request isCall_Request `protobuf_oneof:"request"`
+	// Nobody waits for the response, so the leader may defer the steps of this call; see FlushService. A server that defers steps sends
+	// the header spex-deferrable.
+	Deferrable    bool `protobuf:"varint,15,opt,name=deferrable,proto3" json:"deferrable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2351,22 @@ func (x *Call) GetDelete() *DeleteInstanceRequest {
 	return nil
 }
 
+func (x *Call) GetFlush() *FlushStepsRequest {
+	if x != nil {
+		if x, ok := x.Request.(*Call_Flush); ok {
+			return x.Flush
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetDeferrable() bool {
+	if x != nil {
+		return x.Deferrable
+	}
+	return false
+}
+
 type isCall_Request interface {
 	isCall_Request()
 }
@@ -2367,6 +2387,10 @@ type Call_Delete struct {
 	Delete *DeleteInstanceRequest `protobuf:"bytes,5,opt,name=delete,proto3,oneof"`
 }
 
+type Call_Flush struct {
+	Flush *FlushStepsRequest `protobuf:"bytes,6,opt,name=flush,proto3,oneof"`
+}
+
 func (*Call_Transition) isCall_Request() {}
 
 func (*Call_Init) isCall_Request() {}
@@ -2374,6 +2398,97 @@ func (*Call_Init) isCall_Request() {}
 func (*Call_Batch) isCall_Request() {}
 
 func (*Call_Delete) isCall_Request() {}
+
+func (*Call_Flush) isCall_Request() {}
+
+type FlushStepsRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Up to 1,000 instances whose steps may have been deferred.
+	Ids           []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushStepsRequest) Reset() {
+	*x = FlushStepsRequest{}
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushStepsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushStepsRequest) ProtoMessage() {}
+
+func (x *FlushStepsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushStepsRequest.ProtoReflect.Descriptor instead.
+func (*FlushStepsRequest) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *FlushStepsRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *FlushStepsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+type FlushStepsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushStepsResponse) Reset() {
+	*x = FlushStepsResponse{}
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushStepsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushStepsResponse) ProtoMessage() {}
+
+func (x *FlushStepsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushStepsResponse.ProtoReflect.Descriptor instead.
+func (*FlushStepsResponse) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
+}
 
 type CallsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2386,7 +2501,7 @@ type CallsResponse struct {
 
 func (x *CallsResponse) Reset() {
 	*x = CallsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2513,7 @@ func (x *CallsResponse) String() string {
 func (*CallsResponse) ProtoMessage() {}
 
 func (x *CallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2526,7 @@ func (x *CallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsResponse.ProtoReflect.Descriptor instead.
 func (*CallsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CallsResponse) GetAnswers() []*Answer {
@@ -2437,6 +2552,7 @@ type Answer struct {
 	//	*Answer_Error
 	//	*Answer_Batch
 	//	*Answer_Delete
+	//	*Answer_Flush
 	Outcome       isAnswer_Outcome `protobuf_oneof:"outcome"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2444,7 +2560,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2572,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2585,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Answer) GetTag() uint64 {
@@ -2522,6 +2638,15 @@ func (x *Answer) GetDelete() *DeleteInstanceResponse {
 	return nil
 }
 
+func (x *Answer) GetFlush() *FlushStepsResponse {
+	if x != nil {
+		if x, ok := x.Outcome.(*Answer_Flush); ok {
+			return x.Flush
+		}
+	}
+	return nil
+}
+
 type isAnswer_Outcome interface {
 	isAnswer_Outcome()
 }
@@ -2544,6 +2669,10 @@ type Answer_Delete struct {
 	Delete *DeleteInstanceResponse `protobuf:"bytes,5,opt,name=delete,proto3,oneof"`
 }
 
+type Answer_Flush struct {
+	Flush *FlushStepsResponse `protobuf:"bytes,6,opt,name=flush,proto3,oneof"`
+}
+
 func (*Answer_Step) isAnswer_Outcome() {}
 
 func (*Answer_Error) isAnswer_Outcome() {}
@@ -2551,6 +2680,8 @@ func (*Answer_Error) isAnswer_Outcome() {}
 func (*Answer_Batch) isAnswer_Outcome() {}
 
 func (*Answer_Delete) isAnswer_Outcome() {}
+
+func (*Answer_Flush) isAnswer_Outcome() {}
 
 // Routes names the shard of each slot, and the node that leads each shard. The slot of an
 // instance is the low 14 bits of the xxHash64 (seed 0) of these bytes: the length of
@@ -2568,7 +2699,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2711,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2724,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Routes) GetRanges() []*SlotRange {
@@ -2620,7 +2751,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2763,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2776,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SlotRange) GetFirstSlot() uint32 {
@@ -2675,7 +2806,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2818,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2831,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetInstanceRequest) GetNamespace() string {
@@ -2792,7 +2923,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2935,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2948,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Instance) GetNamespace() string {
@@ -3074,7 +3205,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3217,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3230,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Expectation) GetRule() string {
@@ -3188,7 +3319,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3331,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3344,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -3415,7 +3546,7 @@ type Fold struct {
 
 func (x *Fold) Reset() {
 	*x = Fold{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3558,7 @@ func (x *Fold) String() string {
 func (*Fold) ProtoMessage() {}
 
 func (x *Fold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3571,7 @@ func (x *Fold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fold.ProtoReflect.Descriptor instead.
 func (*Fold) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Fold) GetSeqs() []uint64 {
@@ -3485,7 +3616,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3628,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3641,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -3557,7 +3688,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3700,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3713,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -3651,7 +3782,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3663,7 +3794,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3676,7 +3807,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -3761,7 +3892,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3904,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3917,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -3876,7 +4007,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +4019,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +4032,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -3939,7 +4070,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4082,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4095,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4037,7 +4168,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4180,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4193,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -4106,7 +4237,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4249,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4262,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -4180,7 +4311,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4323,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4336,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -4278,7 +4409,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4421,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4434,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -4373,7 +4504,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4516,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4529,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -4457,7 +4588,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4600,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4613,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4637,7 +4768,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4780,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4793,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -4697,7 +4828,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4840,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4853,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -4754,7 +4885,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4897,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4910,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -4836,7 +4967,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +4979,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +4992,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -4935,7 +5066,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5078,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5091,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -5008,7 +5139,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5151,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5164,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -5059,7 +5190,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5071,7 +5202,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5084,7 +5215,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -5103,7 +5234,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5246,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5259,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -5160,7 +5291,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5303,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5316,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -5269,7 +5400,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5281,7 +5412,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5294,7 +5425,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5325,7 +5456,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5337,7 +5468,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5350,7 +5481,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5403,7 +5534,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5546,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5559,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5493,7 +5624,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5636,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5649,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5574,7 +5705,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +5717,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +5730,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5629,7 +5760,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5641,7 +5772,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5654,7 +5785,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -5695,7 +5826,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5838,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5851,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -5779,7 +5910,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5791,7 +5922,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5804,7 +5935,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -5844,7 +5975,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +5987,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +6000,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -5918,7 +6049,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5930,7 +6061,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5943,7 +6074,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -5982,7 +6113,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6125,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6138,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -6048,7 +6179,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6191,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6204,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -6100,7 +6231,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6243,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6256,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -6187,7 +6318,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6330,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6343,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6371,7 +6502,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6514,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6527,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6430,7 +6561,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6573,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6586,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6512,7 +6643,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6655,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6537,7 +6668,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6589,7 +6720,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +6732,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +6745,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Triage) GetState() string {
@@ -6733,7 +6864,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6745,7 +6876,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6758,7 +6889,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Checked) GetSpec() string {
@@ -6901,7 +7032,7 @@ type BlindSpot struct {
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6913,7 +7044,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6926,7 +7057,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -7113,7 +7244,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7256,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7269,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Account) GetSpec() string {
@@ -7229,7 +7360,7 @@ type DeviationSummary struct {
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7241,7 +7372,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7254,7 +7385,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7415,7 +7546,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7558,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7571,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -7772,7 +7903,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7784,7 +7915,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7797,7 +7928,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -7853,7 +7984,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7865,7 +7996,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7878,7 +8009,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -7958,7 +8089,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7970,7 +8101,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7983,7 +8114,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -8034,7 +8165,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8046,7 +8177,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8059,7 +8190,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8143,7 +8274,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8155,7 +8286,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8168,7 +8299,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8225,7 +8356,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8237,7 +8368,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8250,7 +8381,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8292,7 +8423,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8304,7 +8435,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8317,7 +8448,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8389,7 +8520,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8532,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8545,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8516,7 +8647,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8528,7 +8659,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8541,7 +8672,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8584,7 +8715,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8596,7 +8727,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8609,7 +8740,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8642,7 +8773,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8654,7 +8785,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8667,7 +8798,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -8723,7 +8854,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8735,7 +8866,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8748,7 +8879,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -8812,7 +8943,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8824,7 +8955,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8837,7 +8968,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GraphState) GetName() string {
@@ -8911,7 +9042,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8923,7 +9054,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8936,7 +9067,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -9007,7 +9138,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9019,7 +9150,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9032,7 +9163,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -9075,7 +9206,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9087,7 +9218,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9100,7 +9231,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9201,7 +9332,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9213,7 +9344,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9226,7 +9357,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9343,7 +9474,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9355,7 +9486,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9368,7 +9499,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9418,7 +9549,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9430,7 +9561,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9443,7 +9574,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9483,7 +9614,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9495,7 +9626,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9508,7 +9639,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9563,7 +9694,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9575,7 +9706,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9588,7 +9719,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9638,7 +9769,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9650,7 +9781,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9663,7 +9794,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -9832,7 +9963,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9844,7 +9975,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9857,7 +9988,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -9966,7 +10097,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9978,7 +10109,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9991,7 +10122,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10093,7 +10224,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10105,7 +10236,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10118,7 +10249,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10236,7 +10367,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10248,7 +10379,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10261,7 +10392,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10309,7 +10440,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10452,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10465,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10373,7 +10504,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10385,7 +10516,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10398,7 +10529,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 type GetVersionResponse struct {
@@ -10423,7 +10554,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10435,7 +10566,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10448,7 +10579,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10541,7 +10672,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10553,7 +10684,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10566,7 +10697,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10626,7 +10757,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10638,7 +10769,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10651,7 +10782,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 type GetSettingsResponse struct {
@@ -10665,7 +10796,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10677,7 +10808,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10690,7 +10821,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10724,7 +10855,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10736,7 +10867,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10749,7 +10880,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -10814,7 +10945,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10826,7 +10957,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10839,7 +10970,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -10883,7 +11014,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11026,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11039,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -10974,7 +11105,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10986,7 +11117,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10999,7 +11130,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11038,7 +11169,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11050,7 +11181,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11063,7 +11194,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 type GetPlanResponse struct {
@@ -11090,7 +11221,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11102,7 +11233,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11115,7 +11246,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11185,7 +11316,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11197,7 +11328,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11210,7 +11341,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11240,7 +11371,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11252,7 +11383,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11265,7 +11396,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11309,7 +11440,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11321,7 +11452,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11334,7 +11465,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11369,7 +11500,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11381,7 +11512,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11394,7 +11525,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11423,7 +11554,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11435,7 +11566,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11448,7 +11579,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11476,7 +11607,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11488,7 +11619,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11501,7 +11632,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11526,7 +11657,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11538,7 +11669,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11551,7 +11682,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 type FinishUpgradeResponse struct {
@@ -11565,7 +11696,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11577,7 +11708,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11590,7 +11721,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11617,7 +11748,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11629,7 +11760,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11642,7 +11773,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11661,7 +11792,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11673,7 +11804,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11686,7 +11817,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11711,7 +11842,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11723,7 +11854,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11736,7 +11867,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11955,7 +12086,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"L\n" +
 	"\fCallsRequest\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.spex.v1.CallR\x05calls\x12\x17\n" +
-	"\asent_at\x18\x02 \x01(\x03R\x06sentAt\"\x88\x02\n" +
+	"\asent_at\x18\x02 \x01(\x03R\x06sentAt\"\xdc\x02\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\x04R\x03tag\x12<\n" +
 	"\n" +
@@ -11963,17 +12094,26 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"transition\x122\n" +
 	"\x04init\x18\x03 \x01(\v2\x1c.spex.v1.InitInstanceRequestH\x00R\x04init\x127\n" +
 	"\x05batch\x18\x04 \x01(\v2\x1f.spex.v1.TransitionBatchRequestH\x00R\x05batch\x128\n" +
-	"\x06delete\x18\x05 \x01(\v2\x1e.spex.v1.DeleteInstanceRequestH\x00R\x06deleteB\t\n" +
-	"\arequest\"c\n" +
+	"\x06delete\x18\x05 \x01(\v2\x1e.spex.v1.DeleteInstanceRequestH\x00R\x06delete\x122\n" +
+	"\x05flush\x18\x06 \x01(\v2\x1a.spex.v1.FlushStepsRequestH\x00R\x05flush\x12\x1e\n" +
+	"\n" +
+	"deferrable\x18\x0f \x01(\bR\n" +
+	"deferrableB\t\n" +
+	"\arequest\"C\n" +
+	"\x11FlushStepsRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids\"\x14\n" +
+	"\x12FlushStepsResponse\"c\n" +
 	"\rCallsResponse\x12)\n" +
 	"\aanswers\x18\x01 \x03(\v2\x0f.spex.v1.AnswerR\aanswers\x12'\n" +
-	"\x06routes\x18\x02 \x01(\v2\x0f.spex.v1.RoutesR\x06routes\"\xfb\x01\n" +
+	"\x06routes\x18\x02 \x01(\v2\x0f.spex.v1.RoutesR\x06routes\"\xb0\x02\n" +
 	"\x06Answer\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\x04R\x03tag\x12+\n" +
 	"\x04step\x18\x02 \x01(\v2\x15.spex.v1.StepResponseH\x00R\x04step\x122\n" +
 	"\x05error\x18\x03 \x01(\v2\x1a.spex.types.v1.ErrorDetailH\x00R\x05error\x128\n" +
 	"\x05batch\x18\x04 \x01(\v2 .spex.v1.TransitionBatchResponseH\x00R\x05batch\x129\n" +
-	"\x06delete\x18\x05 \x01(\v2\x1f.spex.v1.DeleteInstanceResponseH\x00R\x06deleteB\t\n" +
+	"\x06delete\x18\x05 \x01(\v2\x1f.spex.v1.DeleteInstanceResponseH\x00R\x06delete\x123\n" +
+	"\x05flush\x18\x06 \x01(\v2\x1b.spex.v1.FlushStepsResponseH\x00R\x05flushB\t\n" +
 	"\aoutcome\"N\n" +
 	"\x06Routes\x12*\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x12.spex.v1.SlotRangeR\x06ranges\x12\x18\n" +
@@ -12908,7 +13048,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0eDeleteInstance\x12\x1e.spex.v1.DeleteInstanceRequest\x1a\x1f.spex.v1.DeleteInstanceResponse\x12C\n" +
 	"\fMockInstance\x12\x1c.spex.v1.MockInstanceRequest\x1a\x15.spex.v1.StepResponse\x12Q\n" +
 	"\x0eDeleteMatching\x12\x1e.spex.v1.DeleteMatchingRequest\x1a\x1f.spex.v1.DeleteMatchingResponse\x12:\n" +
-	"\x05Calls\x12\x15.spex.v1.CallsRequest\x1a\x16.spex.v1.CallsResponse(\x010\x012\x93\x03\n" +
+	"\x05Calls\x12\x15.spex.v1.CallsRequest\x1a\x16.spex.v1.CallsResponse(\x010\x012U\n" +
+	"\fFlushService\x12E\n" +
+	"\n" +
+	"FlushSteps\x12\x1a.spex.v1.FlushStepsRequest\x1a\x1b.spex.v1.FlushStepsResponse2\x93\x03\n" +
 	"\x14SpecificationService\x12_\n" +
 	"\x12ApplySpecification\x12\".spex.v1.ApplySpecificationRequest\x1a#.spex.v1.ApplySpecificationResponse(\x01\x12Y\n" +
 	"\x10GetSpecification\x12 .spex.v1.GetSpecificationRequest\x1a!.spex.v1.GetSpecificationResponse0\x01\x12]\n" +
@@ -12953,7 +13096,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 130)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -12979,476 +13122,482 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*TransitionBatchResponse)(nil),      // 21: spex.v1.TransitionBatchResponse
 	(*CallsRequest)(nil),                 // 22: spex.v1.CallsRequest
 	(*Call)(nil),                         // 23: spex.v1.Call
-	(*CallsResponse)(nil),                // 24: spex.v1.CallsResponse
-	(*Answer)(nil),                       // 25: spex.v1.Answer
-	(*Routes)(nil),                       // 26: spex.v1.Routes
-	(*SlotRange)(nil),                    // 27: spex.v1.SlotRange
-	(*GetInstanceRequest)(nil),           // 28: spex.v1.GetInstanceRequest
-	(*Instance)(nil),                     // 29: spex.v1.Instance
-	(*Expectation)(nil),                  // 30: spex.v1.Expectation
-	(*Step)(nil),                         // 31: spex.v1.Step
-	(*Fold)(nil),                         // 32: spex.v1.Fold
-	(*GetInstanceResponse)(nil),          // 33: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 34: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 35: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 36: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 37: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 38: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 39: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 40: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 41: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 42: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 43: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 44: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 45: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 46: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 47: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 48: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 49: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 50: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 51: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 52: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 53: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 54: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 55: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 56: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 57: spex.v1.Activity
-	(*Frequency)(nil),                    // 58: spex.v1.Frequency
-	(*Coverage)(nil),                     // 59: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 60: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 61: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 62: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 63: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 64: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 65: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 66: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 67: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 68: spex.v1.Settling
-	(*Occurrence)(nil),                   // 69: spex.v1.Occurrence
-	(*Periods)(nil),                      // 70: spex.v1.Periods
-	(*Triage)(nil),                       // 71: spex.v1.Triage
-	(*Checked)(nil),                      // 72: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 73: spex.v1.BlindSpot
-	(*Account)(nil),                      // 74: spex.v1.Account
-	(*DeviationSummary)(nil),             // 75: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 76: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 77: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 78: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 79: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 80: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 81: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 82: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 83: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 84: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 85: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 86: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 87: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 88: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 89: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 90: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 91: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 92: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 93: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 94: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 95: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 96: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 97: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 98: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 99: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 100: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 101: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 102: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 103: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 104: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 105: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 106: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 107: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 108: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 109: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 110: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 111: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 112: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 113: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 114: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 115: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 116: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 117: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 118: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 119: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 120: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 121: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 122: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 123: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 124: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 125: spex.v1.NotificationTest
-	nil,                                  // 126: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 127: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 128: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 129: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 130: spex.v1.HeldStep.DataEntry
-	nil,                                  // 131: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 132: spex.v1.Instance.MetaEntry
-	nil,                                  // 133: spex.v1.Step.DataEntry
-	nil,                                  // 134: spex.v1.Checked.OverdueEntry
-	nil,                                  // 135: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 136: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 137: spex.v1.Account.CameAgainEntry
-	(*timestamppb.Timestamp)(nil),        // 138: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 139: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 140: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 141: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 142: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 143: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 144: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 145: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 146: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 147: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 148: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 149: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 150: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 151: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 152: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 153: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 154: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 155: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 156: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 157: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 158: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 159: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 160: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 161: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 162: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 163: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 164: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 165: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 166: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 167: spex.types.v1.Notifications
+	(*FlushStepsRequest)(nil),            // 24: spex.v1.FlushStepsRequest
+	(*FlushStepsResponse)(nil),           // 25: spex.v1.FlushStepsResponse
+	(*CallsResponse)(nil),                // 26: spex.v1.CallsResponse
+	(*Answer)(nil),                       // 27: spex.v1.Answer
+	(*Routes)(nil),                       // 28: spex.v1.Routes
+	(*SlotRange)(nil),                    // 29: spex.v1.SlotRange
+	(*GetInstanceRequest)(nil),           // 30: spex.v1.GetInstanceRequest
+	(*Instance)(nil),                     // 31: spex.v1.Instance
+	(*Expectation)(nil),                  // 32: spex.v1.Expectation
+	(*Step)(nil),                         // 33: spex.v1.Step
+	(*Fold)(nil),                         // 34: spex.v1.Fold
+	(*GetInstanceResponse)(nil),          // 35: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 36: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 37: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 38: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 39: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 40: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 41: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 42: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 43: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 44: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 45: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 46: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 47: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 48: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 49: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 50: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 51: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 52: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 53: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 54: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 55: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 56: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 57: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 58: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 59: spex.v1.Activity
+	(*Frequency)(nil),                    // 60: spex.v1.Frequency
+	(*Coverage)(nil),                     // 61: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 62: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 63: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 64: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 65: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 66: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 67: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 68: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 69: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 70: spex.v1.Settling
+	(*Occurrence)(nil),                   // 71: spex.v1.Occurrence
+	(*Periods)(nil),                      // 72: spex.v1.Periods
+	(*Triage)(nil),                       // 73: spex.v1.Triage
+	(*Checked)(nil),                      // 74: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 75: spex.v1.BlindSpot
+	(*Account)(nil),                      // 76: spex.v1.Account
+	(*DeviationSummary)(nil),             // 77: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 78: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 79: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 80: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 81: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 82: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 83: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 84: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 85: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 86: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 87: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 88: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 89: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 90: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 91: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 92: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 93: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 94: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 95: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 96: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 97: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 98: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 99: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 100: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 101: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 102: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 103: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 104: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 105: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 106: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 107: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 108: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 109: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 110: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 111: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 112: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 113: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 114: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 115: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 116: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 117: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 118: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 119: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 120: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 121: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 122: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 123: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 124: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 125: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 126: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 127: spex.v1.NotificationTest
+	nil,                                  // 128: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 129: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 130: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 131: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 132: spex.v1.HeldStep.DataEntry
+	nil,                                  // 133: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 134: spex.v1.Instance.MetaEntry
+	nil,                                  // 135: spex.v1.Step.DataEntry
+	nil,                                  // 136: spex.v1.Checked.OverdueEntry
+	nil,                                  // 137: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 138: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 139: spex.v1.Account.CameAgainEntry
+	(*timestamppb.Timestamp)(nil),        // 140: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 141: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 142: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 143: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 144: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 145: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 146: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 147: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 148: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 149: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 150: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 151: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 152: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 153: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 154: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 155: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 156: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 157: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 158: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 159: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 160: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 161: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 162: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 163: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 164: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 165: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 166: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 167: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 168: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 169: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	126, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	138, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	139, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	127, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	138, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	128, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	138, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	140, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	129, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	141, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	142, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	143, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	139, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	144, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	138, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	138, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	138, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	130, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	139, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	138, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	138, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	138, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	145, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	146, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	147, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	148, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	131, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	31,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	128, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	140, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	141, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	129, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	140, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	130, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	140, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	142, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	131, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	143, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	144, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	145, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	141, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	146, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	140, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	140, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	140, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	132, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	141, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	140, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	140, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	140, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	147, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	148, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	149, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	150, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	133, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	33,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	149, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	150, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	151, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	152, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	153, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	151, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	152, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	153, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	154, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	155, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	138, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	140, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	154, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	156, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
 	11,  // 43: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
 	17,  // 44: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	39,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	25,  // 46: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	26,  // 47: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 48: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	154, // 49: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	21,  // 50: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	40,  // 51: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	27,  // 52: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 53: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	132, // 54: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	138, // 55: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	138, // 56: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	138, // 57: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	148, // 58: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	138, // 59: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	138, // 60: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	30,  // 61: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	140, // 62: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	138, // 63: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	19,  // 64: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	138, // 65: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	138, // 66: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	138, // 67: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	146, // 68: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	147, // 69: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	148, // 70: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	149, // 71: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	133, // 72: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	150, // 73: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	152, // 74: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	155, // 75: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	139, // 76: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	144, // 77: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	32,  // 78: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	29,  // 79: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 80: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 81: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 82: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 83: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	29,  // 84: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	31,  // 85: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 86: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 87: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 88: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 89: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 90: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	154, // 91: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	29,  // 92: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	37,  // 93: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 94: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	138, // 95: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	37,  // 96: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	156, // 97: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	157, // 98: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	158, // 99: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	158, // 100: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	158, // 101: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	158, // 102: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 103: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	138, // 104: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	53,  // 105: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	157, // 106: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	48,  // 107: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	156, // 108: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	53,  // 109: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	37,  // 110: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	53,  // 111: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	158, // 112: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	57,  // 113: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	59,  // 114: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	37,  // 115: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	138, // 116: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	138, // 117: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	58,  // 118: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	58,  // 119: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	138, // 120: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	158, // 121: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	158, // 122: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 123: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	61,  // 124: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 125: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	53,  // 126: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	158, // 127: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	61,  // 128: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	53,  // 129: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	158, // 130: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	53,  // 131: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 132: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	158, // 133: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 134: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	138, // 135: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	138, // 136: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	70,  // 137: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	68,  // 138: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	138, // 139: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	138, // 140: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	138, // 141: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	138, // 142: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	159, // 143: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	138, // 144: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	138, // 145: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	138, // 146: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	138, // 147: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	134, // 148: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	138, // 149: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	69,  // 150: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	138, // 151: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	71,  // 152: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	69,  // 153: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	138, // 154: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	135, // 155: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	136, // 156: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	137, // 157: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	158, // 158: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	146, // 159: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	138, // 160: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	138, // 161: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	160, // 162: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	77,  // 163: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	148, // 164: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	69,  // 165: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	57,  // 166: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	138, // 167: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	138, // 168: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	161, // 169: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	138, // 170: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	71,  // 171: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	145, // 172: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	138, // 173: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	138, // 174: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	138, // 175: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	158, // 176: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	138, // 177: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	53,  // 178: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 179: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	79,  // 180: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	158, // 181: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	53,  // 182: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	158, // 183: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	162, // 184: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	138, // 185: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	138, // 186: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	138, // 187: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	158, // 188: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	53,  // 189: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	84,  // 190: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	86,  // 191: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	87,  // 192: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	158, // 193: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	138, // 194: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	138, // 195: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 196: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	158, // 197: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 198: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	91,  // 199: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	89,  // 200: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	90,  // 201: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	76,  // 202: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	37,  // 203: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	96,  // 204: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	94,  // 205: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	76,  // 206: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	75,  // 207: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	72,  // 208: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	73,  // 209: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	70,  // 210: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	73,  // 211: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 212: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	163, // 213: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	164, // 214: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	95,  // 215: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	138, // 216: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	150, // 217: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	138, // 218: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	159, // 219: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	165, // 220: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	166, // 221: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 222: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	167, // 223: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	99,  // 224: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	98,  // 225: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	100, // 226: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	100, // 227: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	138, // 228: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	102, // 229: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	103, // 230: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	138, // 231: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	159, // 232: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	159, // 233: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	106, // 234: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	106, // 235: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	159, // 236: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	159, // 237: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	106, // 238: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 239: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	159, // 240: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	111, // 241: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	111, // 242: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	111, // 243: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	112, // 244: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	103, // 245: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 246: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	159, // 247: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	125, // 248: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 249: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 250: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 251: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 252: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	28,  // 253: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	34,  // 254: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	36,  // 255: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	39,  // 256: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 257: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	41,  // 258: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 259: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	43,  // 260: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	45,  // 261: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	47,  // 262: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	50,  // 263: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	52,  // 264: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	55,  // 265: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	60,  // 266: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	63,  // 267: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	65,  // 268: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	67,  // 269: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	78,  // 270: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	81,  // 271: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	83,  // 272: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	88,  // 273: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	97,  // 274: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	104, // 275: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	107, // 276: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	109, // 277: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	113, // 278: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	115, // 279: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	117, // 280: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	119, // 281: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	121, // 282: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	123, // 283: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 284: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 285: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 286: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 287: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	33,  // 288: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	35,  // 289: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	38,  // 290: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	40,  // 291: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 292: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	42,  // 293: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	24,  // 294: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	44,  // 295: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	46,  // 296: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	49,  // 297: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	51,  // 298: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	54,  // 299: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	56,  // 300: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	62,  // 301: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	64,  // 302: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	66,  // 303: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	93,  // 304: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	80,  // 305: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	82,  // 306: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	85,  // 307: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	92,  // 308: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	101, // 309: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	105, // 310: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	108, // 311: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	110, // 312: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	114, // 313: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	116, // 314: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	118, // 315: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	120, // 316: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	122, // 317: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	124, // 318: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	284, // [284:319] is the sub-list for method output_type
-	249, // [249:284] is the sub-list for method input_type
-	249, // [249:249] is the sub-list for extension type_name
-	249, // [249:249] is the sub-list for extension extendee
-	0,   // [0:249] is the sub-list for field type_name
+	41,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	24,  // 46: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
+	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	156, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	42,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
+	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	134, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	140, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	140, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	140, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	150, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	140, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	140, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	32,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	142, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	140, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
+	140, // 67: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	140, // 68: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	140, // 69: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	148, // 70: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	149, // 71: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	150, // 72: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	151, // 73: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	135, // 74: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	152, // 75: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	154, // 76: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	157, // 77: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	141, // 78: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	146, // 79: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	34,  // 80: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	31,  // 81: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 82: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 83: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 84: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 85: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	31,  // 86: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	33,  // 87: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 88: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 89: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 90: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 91: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 92: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	156, // 93: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	31,  // 94: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	39,  // 95: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 96: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	140, // 97: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	39,  // 98: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	158, // 99: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	159, // 100: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	160, // 101: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	160, // 102: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	160, // 103: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	160, // 104: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 105: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	140, // 106: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	55,  // 107: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	159, // 108: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	50,  // 109: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	158, // 110: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	55,  // 111: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	39,  // 112: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	55,  // 113: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	160, // 114: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	59,  // 115: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	61,  // 116: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	39,  // 117: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	140, // 118: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	140, // 119: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	60,  // 120: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	60,  // 121: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	140, // 122: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	160, // 123: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	160, // 124: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 125: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	63,  // 126: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 127: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	55,  // 128: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	160, // 129: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	63,  // 130: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	55,  // 131: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	160, // 132: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	55,  // 133: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 134: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	160, // 135: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 136: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	140, // 137: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	140, // 138: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	72,  // 139: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	70,  // 140: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	140, // 141: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	140, // 142: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	140, // 143: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	140, // 144: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	161, // 145: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	140, // 146: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	140, // 147: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	140, // 148: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	140, // 149: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	136, // 150: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	140, // 151: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	71,  // 152: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	140, // 153: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	73,  // 154: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	71,  // 155: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	140, // 156: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	137, // 157: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	138, // 158: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	139, // 159: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	160, // 160: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	148, // 161: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	140, // 162: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	140, // 163: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	162, // 164: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	79,  // 165: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	150, // 166: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	71,  // 167: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	59,  // 168: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	140, // 169: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	140, // 170: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	163, // 171: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	140, // 172: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	73,  // 173: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	147, // 174: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	140, // 175: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	140, // 176: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	140, // 177: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	160, // 178: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	140, // 179: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	55,  // 180: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	81,  // 181: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	81,  // 182: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	160, // 183: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	55,  // 184: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	160, // 185: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	164, // 186: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	140, // 187: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	140, // 188: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	140, // 189: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	160, // 190: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	55,  // 191: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	86,  // 192: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	88,  // 193: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	89,  // 194: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	160, // 195: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	140, // 196: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	140, // 197: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 198: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	160, // 199: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 200: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	93,  // 201: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	91,  // 202: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	92,  // 203: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	78,  // 204: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	39,  // 205: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	98,  // 206: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	96,  // 207: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	78,  // 208: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	77,  // 209: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	74,  // 210: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	75,  // 211: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	72,  // 212: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	75,  // 213: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	76,  // 214: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	165, // 215: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	166, // 216: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	97,  // 217: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	140, // 218: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	152, // 219: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	140, // 220: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	161, // 221: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	167, // 222: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	168, // 223: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 224: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	169, // 225: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	101, // 226: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	100, // 227: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	102, // 228: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	102, // 229: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	140, // 230: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	104, // 231: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	105, // 232: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	140, // 233: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	161, // 234: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	161, // 235: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	108, // 236: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	108, // 237: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	161, // 238: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	161, // 239: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	108, // 240: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 241: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	161, // 242: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	113, // 243: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	113, // 244: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	113, // 245: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	114, // 246: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	105, // 247: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 248: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	161, // 249: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	127, // 250: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 251: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 252: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 253: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 254: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 255: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	36,  // 256: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	38,  // 257: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	41,  // 258: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 259: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	43,  // 260: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 261: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 262: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	45,  // 263: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	47,  // 264: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	49,  // 265: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	52,  // 266: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	54,  // 267: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	57,  // 268: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	62,  // 269: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	65,  // 270: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	67,  // 271: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	69,  // 272: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	80,  // 273: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	83,  // 274: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	85,  // 275: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	90,  // 276: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	99,  // 277: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	106, // 278: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	109, // 279: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	111, // 280: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	115, // 281: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	117, // 282: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	119, // 283: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	121, // 284: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	123, // 285: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	125, // 286: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 287: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 288: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 289: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 290: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	35,  // 291: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	37,  // 292: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	40,  // 293: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	42,  // 294: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 295: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	44,  // 296: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 297: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 298: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	46,  // 299: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	48,  // 300: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	51,  // 301: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	53,  // 302: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	56,  // 303: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	58,  // 304: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	64,  // 305: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	66,  // 306: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	68,  // 307: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	95,  // 308: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	82,  // 309: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	84,  // 310: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	87,  // 311: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	94,  // 312: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	103, // 313: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	107, // 314: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	110, // 315: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	112, // 316: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	116, // 317: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	118, // 318: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	120, // 319: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	122, // 320: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	124, // 321: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	126, // 322: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	287, // [287:323] is the sub-list for method output_type
+	251, // [251:287] is the sub-list for method input_type
+	251, // [251:251] is the sub-list for extension type_name
+	251, // [251:251] is the sub-list for extension extendee
+	0,   // [0:251] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13466,28 +13615,30 @@ func file_spex_v1_spex_proto_init() {
 		(*Call_Init)(nil),
 		(*Call_Batch)(nil),
 		(*Call_Delete)(nil),
+		(*Call_Flush)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[15].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[17].OneofWrappers = []any{
 		(*Answer_Step)(nil),
 		(*Answer_Error)(nil),
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
+		(*Answer_Flush)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[43].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[62].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[70].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[90].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[99].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[107].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[45].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[64].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[72].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[92].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[101].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[109].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   128,
+			NumMessages:   130,
 			NumExtensions: 0,
-			NumServices:   4,
+			NumServices:   5,
 		},
 		GoTypes:           file_spex_v1_spex_proto_goTypes,
 		DependencyIndexes: file_spex_v1_spex_proto_depIdxs,

@@ -531,6 +531,118 @@ var InstanceService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	FlushService_FlushSteps_FullMethodName = "/spex.v1.FlushService/FlushSteps"
+)
+
+// FlushServiceClient is the client API for FlushService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// FlushService is for clients that send batches with the header `Spex-Deferrable: 1`. A leader may defer their steps for up to 100 ms,
+// so that the steps of many requests share a log entry and a sync.
+type FlushServiceClient interface {
+	// FlushSteps has the deferred steps of some instances stored at once. It does not wait for them: their own requests get the results.
+	// It is idempotent.
+	FlushSteps(ctx context.Context, in *FlushStepsRequest, opts ...grpc.CallOption) (*FlushStepsResponse, error)
+}
+
+type flushServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFlushServiceClient(cc grpc.ClientConnInterface) FlushServiceClient {
+	return &flushServiceClient{cc}
+}
+
+func (c *flushServiceClient) FlushSteps(ctx context.Context, in *FlushStepsRequest, opts ...grpc.CallOption) (*FlushStepsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FlushStepsResponse)
+	err := c.cc.Invoke(ctx, FlushService_FlushSteps_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// FlushServiceServer is the server API for FlushService service.
+// All implementations must embed UnimplementedFlushServiceServer
+// for forward compatibility.
+//
+// FlushService is for clients that send batches with the header `Spex-Deferrable: 1`. A leader may defer their steps for up to 100 ms,
+// so that the steps of many requests share a log entry and a sync.
+type FlushServiceServer interface {
+	// FlushSteps has the deferred steps of some instances stored at once. It does not wait for them: their own requests get the results.
+	// It is idempotent.
+	FlushSteps(context.Context, *FlushStepsRequest) (*FlushStepsResponse, error)
+	mustEmbedUnimplementedFlushServiceServer()
+}
+
+// UnimplementedFlushServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFlushServiceServer struct{}
+
+func (UnimplementedFlushServiceServer) FlushSteps(context.Context, *FlushStepsRequest) (*FlushStepsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushSteps not implemented")
+}
+func (UnimplementedFlushServiceServer) mustEmbedUnimplementedFlushServiceServer() {}
+func (UnimplementedFlushServiceServer) testEmbeddedByValue()                      {}
+
+// UnsafeFlushServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FlushServiceServer will
+// result in compilation errors.
+type UnsafeFlushServiceServer interface {
+	mustEmbedUnimplementedFlushServiceServer()
+}
+
+func RegisterFlushServiceServer(s grpc.ServiceRegistrar, srv FlushServiceServer) {
+	// If the following call panics, it indicates UnimplementedFlushServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&FlushService_ServiceDesc, srv)
+}
+
+func _FlushService_FlushSteps_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FlushStepsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FlushServiceServer).FlushSteps(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FlushService_FlushSteps_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FlushServiceServer).FlushSteps(ctx, req.(*FlushStepsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// FlushService_ServiceDesc is the grpc.ServiceDesc for FlushService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var FlushService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "spex.v1.FlushService",
+	HandlerType: (*FlushServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "FlushSteps",
+			Handler:    _FlushService_FlushSteps_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "spex/v1/spex.proto",
+}
+
+const (
 	SpecificationService_ApplySpecification_FullMethodName  = "/spex.v1.SpecificationService/ApplySpecification"
 	SpecificationService_GetSpecification_FullMethodName    = "/spex.v1.SpecificationService/GetSpecification"
 	SpecificationService_ListSpecifications_FullMethodName  = "/spex.v1.SpecificationService/ListSpecifications"

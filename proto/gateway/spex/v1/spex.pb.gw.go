@@ -562,6 +562,51 @@ func local_request_InstanceService_DeleteMatching_0(ctx context.Context, marshal
 	return msg, metadata, err
 }
 
+func request_FlushService_FlushSteps_0(ctx context.Context, marshaler runtime.Marshaler, client extSpexv1.FlushServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq extSpexv1.FlushStepsRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	val, ok := pathParams["namespace"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "namespace")
+	}
+	protoReq.Namespace, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "namespace", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.FlushSteps(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_FlushService_FlushSteps_0(ctx context.Context, marshaler runtime.Marshaler, server extSpexv1.FlushServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq extSpexv1.FlushStepsRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	val, ok := pathParams["namespace"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "namespace")
+	}
+	protoReq.Namespace, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "namespace", err)
+	}
+	msg, err := server.FlushSteps(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 var filter_SpecificationService_GetSpecification_0 = &utilities.DoubleArray{Encoding: map[string]int{"namespace": 0, "name": 1}, Base: []int{1, 1, 2, 0, 0}, Check: []int{0, 1, 1, 2, 3}}
 
 func request_SpecificationService_GetSpecification_0(ctx context.Context, marshaler runtime.Marshaler, client extSpexv1.SpecificationServiceClient, req *http.Request, pathParams map[string]string) (extSpexv1.SpecificationService_GetSpecificationClient, runtime.ServerMetadata, error) {
@@ -1727,6 +1772,36 @@ func RegisterInstanceServiceHandlerServer(ctx context.Context, mux *runtime.Serv
 	return nil
 }
 
+// RegisterFlushServiceHandlerServer registers the http handlers for service FlushService to "mux".
+// UnaryRPC     :call FlushServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterFlushServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterFlushServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server extSpexv1.FlushServiceServer) error {
+	mux.Handle(http.MethodPost, pattern_FlushService_FlushSteps_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/spex.v1.FlushService/FlushSteps", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/transitions:flush"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_FlushService_FlushSteps_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_FlushService_FlushSteps_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+
+	return nil
+}
+
 // RegisterSpecificationServiceHandlerServer registers the http handlers for service SpecificationService to "mux".
 // UnaryRPC     :call SpecificationServiceServer directly.
 // StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
@@ -2403,6 +2478,70 @@ var (
 	forward_InstanceService_DeleteInstance_0   = runtime.ForwardResponseMessage
 	forward_InstanceService_MockInstance_0     = runtime.ForwardResponseMessage
 	forward_InstanceService_DeleteMatching_0   = runtime.ForwardResponseMessage
+)
+
+// RegisterFlushServiceHandlerFromEndpoint is same as RegisterFlushServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterFlushServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterFlushServiceHandler(ctx, mux, conn)
+}
+
+// RegisterFlushServiceHandler registers the http handlers for service FlushService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterFlushServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterFlushServiceHandlerClient(ctx, mux, extSpexv1.NewFlushServiceClient(conn))
+}
+
+// RegisterFlushServiceHandlerClient registers the http handlers for service FlushService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "extSpexv1.FlushServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "extSpexv1.FlushServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "extSpexv1.FlushServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterFlushServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client extSpexv1.FlushServiceClient) error {
+	mux.Handle(http.MethodPost, pattern_FlushService_FlushSteps_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/spex.v1.FlushService/FlushSteps", runtime.WithHTTPPathPattern("/v1/namespaces/{namespace}/transitions:flush"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_FlushService_FlushSteps_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_FlushService_FlushSteps_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	return nil
+}
+
+var (
+	pattern_FlushService_FlushSteps_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 1, 0, 4, 1, 5, 2, 2, 3}, []string{"v1", "namespaces", "namespace", "transitions"}, "flush"))
+)
+
+var (
+	forward_FlushService_FlushSteps_0 = runtime.ForwardResponseMessage
 )
 
 // RegisterSpecificationServiceHandlerFromEndpoint is same as RegisterSpecificationServiceHandler but

@@ -184,6 +184,8 @@ type ForwardRequest struct {
 	// For a request about all instances of a shard: the slots that the sender expects the shard to own. A replica that
 	// still has more, since it has not applied a split, does not respond.
 	Slots *SlotSpan `protobuf:"bytes,800,opt,name=slots,proto3" json:"slots,omitempty"`
+	// For init and steps: nobody waits for the response, so the leader may defer them.
+	Deferrable bool `protobuf:"varint,1100,opt,name=deferrable,proto3" json:"deferrable,omitempty"`
 	// Types that are valid to be assigned to Request:
 	//
 	//	*ForwardRequest_Init
@@ -286,6 +288,13 @@ func (x *ForwardRequest) GetSlots() *SlotSpan {
 		return x.Slots
 	}
 	return nil
+}
+
+func (x *ForwardRequest) GetDeferrable() bool {
+	if x != nil {
+		return x.Deferrable
+	}
+	return false
 }
 
 func (x *ForwardRequest) GetRequest() isForwardRequest_Request {
@@ -1193,8 +1202,10 @@ func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
 }
 
 type StepBatch struct {
-	state         protoimpl.MessageState  `protogen:"open.v1"`
-	Steps         []*v1.TransitionRequest `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	state protoimpl.MessageState  `protogen:"open.v1"`
+	Steps []*v1.TransitionRequest `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// The leader proposes its deferred steps at once. A batch without steps has no effect on an earlier release, which defers none.
+	Flush         bool `protobuf:"varint,2,opt,name=flush,proto3" json:"flush,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1234,6 +1245,13 @@ func (x *StepBatch) GetSteps() []*v1.TransitionRequest {
 		return x.Steps
 	}
 	return nil
+}
+
+func (x *StepBatch) GetFlush() bool {
+	if x != nil {
+		return x.Flush
+	}
+	return false
 }
 
 type StepBatchResult struct {
@@ -3597,7 +3615,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xb0\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xd1\n" +
 	"\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
@@ -3606,7 +3624,10 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\arefused\x18\x04 \x01(\tR\arefused\x120\n" +
 	"\x06limits\x18\xc8\x01 \x03(\v2\x17.spex.peer.v1.SpecLimitR\x06limits\x12\x17\n" +
 	"\x06caller\x18\xc9\x01 \x01(\tR\x06caller\x12-\n" +
-	"\x05slots\x18\xa0\x06 \x01(\v2\x16.spex.peer.v1.SlotSpanR\x05slots\x122\n" +
+	"\x05slots\x18\xa0\x06 \x01(\v2\x16.spex.peer.v1.SlotSpanR\x05slots\x12\x1f\n" +
+	"\n" +
+	"deferrable\x18\xcc\b \x01(\bR\n" +
+	"deferrable\x122\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x1c.spex.v1.InitInstanceRequestH\x00R\x04init\x12/\n" +
 	"\x05steps\x18\v \x01(\v2\x17.spex.peer.v1.StepBatchH\x00R\x05steps\x128\n" +
@@ -3692,9 +3713,10 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
 	"\x06series\x18\x03 \x01(\bR\x06series\"D\n" +
 	"\x12ReadModelsResponse\x12.\n" +
-	"\atallies\x18\x01 \x03(\v2\x14.spex.state.v1.TallyR\atallies\"=\n" +
+	"\atallies\x18\x01 \x03(\v2\x14.spex.state.v1.TallyR\atallies\"S\n" +
 	"\tStepBatch\x120\n" +
-	"\x05steps\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\x05steps\"F\n" +
+	"\x05steps\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\x05steps\x12\x14\n" +
+	"\x05flush\x18\x02 \x01(\bR\x05flush\"F\n" +
 	"\x0fStepBatchResult\x123\n" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
 	"\bSlotSpan\x12\x14\n" +

@@ -276,6 +276,10 @@ type Command struct {
 	Principal string `protobuf:"bytes,1,opt,name=principal,proto3" json:"principal,omitempty"`
 	// The address that the caller called from.
 	Address string `protobuf:"bytes,200,opt,name=address,proto3" json:"address,omitempty"`
+	// For the steps of one instance in a batch, from feature level 11 on. link is unique within its entry. A command that needs a link
+	// has no effect unless the command with that link has succeeded earlier in the same entry. 0 means none.
+	Link      uint64 `protobuf:"varint,2,opt,name=link,proto3" json:"link,omitempty"`
+	NeedsLink uint64 `protobuf:"varint,3,opt,name=needs_link,json=needsLink,proto3" json:"needs_link,omitempty"`
 	// Types that are valid to be assigned to Kind:
 	//
 	//	*Command_Lead
@@ -383,6 +387,20 @@ func (x *Command) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *Command) GetLink() uint64 {
+	if x != nil {
+		return x.Link
+	}
+	return 0
+}
+
+func (x *Command) GetNeedsLink() uint64 {
+	if x != nil {
+		return x.NeedsLink
+	}
+	return 0
 }
 
 func (x *Command) GetKind() isCommand_Kind {
@@ -7388,10 +7406,13 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x87 \n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xba \n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
-	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
+	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12\x12\n" +
+	"\x04link\x18\x02 \x01(\x04R\x04link\x12\x1d\n" +
+	"\n" +
+	"needs_link\x18\x03 \x01(\x04R\tneedsLink\x12)\n" +
 	"\x04lead\x18\n" +
 	" \x01(\v2\x13.spex.state.v1.LeadH\x00R\x04lead\x12<\n" +
 	"\vstage_chunk\x18\v \x01(\v2\x19.spex.state.v1.StageChunkH\x00R\n" +
