@@ -18,6 +18,9 @@ func (r *replica) newTimers() *timers.Timers {
 		Due: func(now time.Time, limit int) ([]fsm.Due, time.Time) {
 			return r.machine.DueBehind(now, limit, r.node.catalog.machine.Horizon())
 		},
+		DueWithoutPrunes: func(now time.Time, limit int) ([]fsm.Due, time.Time) {
+			return r.machine.DueWithoutPrunes(now, limit, r.node.catalog.machine.Horizon())
+		},
 		Now:     func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
 		Propose: r.proposeDeadlines, Watermarks: r.node.catalog.lease,
 		// By the time of a log that is ahead, deadlines would pass that have not.

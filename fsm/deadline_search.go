@@ -34,7 +34,9 @@ type deadlineSearch struct {
 	*Shard
 	now     int64
 	horizon Horizon
-	passed  best[deadline]
+	// before is the first kind that the search leaves out.
+	before deadlineKind
+	passed best[deadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
 	soonest int64
 }
@@ -48,7 +50,7 @@ func (d *deadlineSearch) run() (err error) {
 			continue
 		}
 		in, p := &c.summary, d.spec(c.summary.spec)
-		for kind := range deadlineKinds {
+		for kind := range d.before {
 			from := in.at
 			if kind == ruleDeadline {
 				from = in.due
@@ -58,7 +60,7 @@ func (d *deadlineSearch) run() (err error) {
 			}
 		}
 	}
-	for kind := range deadlineKinds {
+	for kind := range d.before {
 		for _, c := range d.records.classes {
 			if !c.traits.has(kind.trait()) || c.outlives(d.specs) {
 				continue

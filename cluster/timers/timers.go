@@ -24,6 +24,8 @@ const (
 	// behind the time of the log, the time of the log stands still. Without timerRest, the
 	// timers would check all the time if a deadline is near.
 	timerRest = time.Millisecond
+	// pruneEvery is how often a shard with many prunes proposes them. All shards do so at the same moment, and share a sync.
+	pruneEvery = time.Second
 )
 
 // Timers proposes the timeouts and prunes that are due on a shard, while this node leads
@@ -37,12 +39,16 @@ type Timers struct {
 	// next is the Unix time in nanoseconds at which the timers check again. An earlier
 	// deadline must wake them.
 	next atomic.Int64
+	// prunesFrom is when the next batch of prunes may be proposed; nil before the first one.
+	prunesFrom atomic.Pointer[time.Time]
 }
 
 // Config is what the timers need of their shard.
 type Config struct {
 	// Due lists the deadlines that have passed, or returns the next one; see fsm.Shard.Due.
 	Due func(now time.Time, limit int) ([]fsm.Due, time.Time)
+	// DueWithoutPrunes, unless it is nil, takes the place of Due for up to a second after a prune, so that prunes come in batches.
+	DueWithoutPrunes func(now time.Time, limit int) ([]fsm.Due, time.Time)
 	// Now returns the time that an entry would have.
 	Now func() time.Time
 	// Propose has commands applied, and reports whether any of them had an effect. After an
@@ -97,16 +103,30 @@ func (t *Timers) Run(ctx context.Context) {
 	}
 }
 
-// dueBehindWatermarks is Due, but lists nothing by watermarks that may be old. A held step, too, may wait for a source.
+// dueInBatches is Due, but lists no prunes before it is time for their next batch.
+func (t *Timers) dueInBatches(now time.Time) (due []fsm.Due, next time.Time) {
+	from := t.prunesFrom.Load()
+	if t.DueWithoutPrunes == nil || from == nil || time.Until(*from) <= 0 {
+		return t.Due(now, timerBatch)
+	}
+	prunesAt := now.Add(time.Until(*from))
+	due, next = t.DueWithoutPrunes(now, timerBatch)
+	if next.IsZero() || prunesAt.Before(next) {
+		next = prunesAt
+	}
+	return due, next
+}
+
+// dueBehindWatermarks is dueInBatches, but lists nothing by watermarks that may be old. A held step, too, may wait for a source.
 func (t *Timers) dueBehindWatermarks(ctx context.Context, now time.Time) (due []fsm.Due, next time.Time) {
 	current := t.Watermarks == nil || t.Watermarks.Current()
-	due, next = t.Due(now, timerBatch)
+	due, next = t.dueInBatches(now)
 	if current || len(due) == 0 {
 		return due, next
 	}
 	err := t.Watermarks.CatchUp(ctx)
 	if err == nil {
-		return t.Due(now, timerBatch)
+		return t.dueInBatches(now)
 	}
 	if ctx.Err() == nil {
 		t.Failed(fmt.Errorf("read the watermarks from the catalog: %w", err))
@@ -150,6 +170,10 @@ func (t *Timers) ProposeDue(ctx context.Context) time.Duration {
 			// If the commands had no effect, another leader was faster, or the clock was
 			// set back.
 			return timerCheck
+		}
+		// Prunes come last in the list. After a full list, more of them may be due.
+		if len(due) < timerBatch && due[len(due)-1].Prune {
+			t.prunesFrom.Store(new(time.Now().Add(signal.UntilNext(pruneEvery))))
 		}
 	}
 	return timerCheck

@@ -121,6 +121,9 @@ func (s *fakeShard) propose(_ context.Context, cmds []*statev1.Command) (effect 
 func (s *fakeShard) lead() (end func()) {
 	now := func() time.Time { return api.EntryTime(s.machine, s.now()) }
 	t := New(Config{Due: s.machine.Due, Now: now, Propose: s.propose, Failed: func(error) {}, Reliable: func() bool { return !s.clockIsOff.Load() }})
+	t.DueWithoutPrunes = func(now time.Time, limit int) ([]fsm.Due, time.Time) {
+		return s.machine.DueWithoutPrunes(now, limit, nil)
+	}
 	s.mu.Lock()
 	s.timers = append(s.timers, t)
 	s.mu.Unlock()
@@ -311,4 +314,34 @@ func TestTimersRest(t *testing.T) {
 	if d := tm.ProposeDue(t.Context()); d != timerRest {
 		t.Errorf("the timers check again after %v, want %v", d, timerRest)
 	}
+}
+
+func TestPrunesComeInBatchesAndDelayNoTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const instances, pace = 900, 2 * time.Millisecond // more in a second than one proposal takes
+		s := newFakeShard(t)
+		defer s.lead()()
+		pruned := time.Now().Add(6 * time.Hour)
+		for i := range instances {
+			s.begin(fmt.Sprint(i))
+			time.Sleep(pace)
+		}
+		time.Sleep(time.Until(pruned))
+		before := s.machine.Applied()
+		time.Sleep(300 * time.Millisecond)
+		s.begin("stuck")
+		time.Sleep(102 * time.Millisecond)
+		if !slices.Contains(s.events(), "stuck/1 false") {
+			t.Error("a timeout waits for the prunes")
+		}
+		time.Sleep(time.Until(pruned.Add(instances*pace + pruneEvery)))
+		for i := range instances {
+			if _, exists := s.machine.Instance(fsm.Key{Namespace: "default", ID: fmt.Sprint(i)}); exists {
+				t.Fatalf("instance %d is not pruned", i)
+			}
+		}
+		if entries := s.machine.Applied() - before; entries > 8 {
+			t.Errorf("%d prunes took %d entries", instances, entries)
+		}
+	})
 }

@@ -30,6 +30,7 @@ var machineClock = map[string]string{
 	"cluster/internal/links/step_down.go round":       "a stopwatch for the pause after a failed transfer",
 	"cluster/internal/placer/placer.go Round":         "a stopwatch for the pause after a failed transfer",
 	"cluster/internal/placer/report.go Plan":          "a stopwatch for the pause after a failed transfer",
+	"cluster/timers/timers.go ProposeDue":             "a stopwatch for the pause between two batches of prunes",
 	"cluster/trouble.go Trouble":                      "a stopwatch for groups without a leader",
 	"internal/node/diskstate/checkpoint.go AwaitRoom": "a stopwatch for a metric",
 	"transport/rpc/raft_beats.go add":                 "aligns wake-ups, which needs no exact clock",
