@@ -33,3 +33,22 @@ func TestAStepBehindALostOneFails(t *testing.T) {
 		t.Errorf("a step behind a stored one got %+v", res)
 	}
 }
+
+func TestALinkEndsWithItsEntry(t *testing.T) {
+	l, s := newOrders(t, sealed, model.Init("new"), payStep)
+	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	step := func(link, needs uint64) *statev1.Command {
+		cmd := stepCommand(key1, "pay", "paid", &statev1.Step{})
+		cmd.Link, cmd.NeedsLink = link, needs
+		return cmd
+	}
+	l.entry(step(1, 0), step(2, 1))
+	for _, res := range l.entry(step(3, 2), step(0, 3)) {
+		if res != (Result{}) {
+			t.Errorf("a step without its link got %+v", res)
+		}
+	}
+	if v, _ := s.Instance(key1); v.Seq != 3 {
+		t.Errorf("the instance has %d steps, want 3", v.Seq)
+	}
+}

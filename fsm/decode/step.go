@@ -62,6 +62,10 @@ func (m *stepMessages) decode(raw []byte, names *names) bool {
 		switch f.Tag {
 		case Bytes1:
 			m.command.Principal, ok = names.of(f.Bytes)
+		case 2<<3 | Number:
+			m.command.Link = f.Value
+		case 3<<3 | Number:
+			m.command.NeedsLink = f.Value
 		case 21<<3 | text:
 			m.kind.Step, m.command.Kind = &m.step, &m.kind
 			ok = m.decodeStep(f.Bytes, names)

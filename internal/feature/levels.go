@@ -207,6 +207,8 @@ const (
 	Arithmetic = 11
 	// InstanceID: a rule can read the identifier of its instance.
 	InstanceID = 11
+	// Links: a command can depend on the success of an earlier one in its entry.
+	Links = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -25,6 +25,8 @@ type Step struct {
 	Shard uint32
 	// Behind is the step of the same instance before this one in its wave; see InWaves.
 	Behind *Step
+	// Link and NeedsLink are those of its command in the present wave.
+	Link, NeedsLink uint64
 	// Tag is that of the call, for a step on a stream of calls.
 	Tag uint64
 }

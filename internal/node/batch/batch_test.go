@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -26,12 +27,17 @@ type lengths map[fsm.Key]uint64
 func (l lengths) next(key fsm.Key) uint64 { return l[key] + 1 }
 
 func (l lengths) apply(wave []*Step) error {
+	succeeded := map[uint64]bool{0: true}
 	for _, s := range wave {
+		if !succeeded[s.NeedsLink] {
+			continue
+		}
 		if want := s.Request.ExpectedSeq; s.Request.Action != "good" || want != 0 && want != l.next(s.Key()) || s.Behind != nil && s.Behind.Err != nil {
 			s.Err = &typesv1.ErrorDetail{}
 			continue
 		}
 		l[s.Key()]++
+		succeeded[s.Link] = true
 		s.Response = &spexv1.StepResponse{Seq: l[s.Key()]}
 	}
 	return nil
@@ -47,7 +53,17 @@ func TestBatchIsOneStepAfterAnother(t *testing.T) {
 			}
 			return nil
 		}, func(out []*Step) { refused += len(out) })
-		if err := InWaves(passed, shard.next, rapid.Bool().Draw(t, "linked"), shard.apply); err != nil || len(passed)+refused != len(got) {
+		level := rapid.SampledFrom([]uint32{1, feature.Behind, feature.Links}).Draw(t, "level")
+		inEntries := func(wave []*Step) error {
+			for entry := range slices.Chunk(wave, rapid.IntRange(1, len(wave)).Draw(t, "steps of an entry")) {
+				_ = shard.apply(entry)
+			}
+			if level < feature.Links && slices.ContainsFunc(wave, func(s *Step) bool { return s.Link != 0 }) {
+				t.Fatalf("a step has a link at level %d", level)
+			}
+			return nil
+		}
+		if err := InWaves(passed, shard.next, level, inEntries); err != nil || len(passed)+refused != len(got) {
 			t.Fatalf("%d passed and %d were refused: %v", len(passed), refused, err)
 		}
 		naive, failed := lengths{}, map[fsm.Key]bool{}

@@ -3,25 +3,49 @@ package batch
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
+// maxLinkedBytes is the size of a wave from which on no further step is linked. A larger wave may not fit into one entry, and the steps
+// whose links are cut must be proposed again.
+const maxLinkedBytes = 192 << 10
+
+// lastLink makes links unique within an entry, which has the waves of many calls.
+var lastLink atomic.Uint64
+
 // InWaves has the steps of one shard applied, as many at a time as the rule allows. apply must set the outcomes of a wave, or
 // return an error, which ends InWaves. nextSeq returns the number that the next step of an instance gets, 0 without the instance.
-// linked is set if apply makes a step fail unless its Behind has stored the step before it.
-func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool, apply func(wave []*Step) error) error {
+//
+// level is the feature level of the cluster. From feature.Behind on, apply must make a step fail unless its Behind has stored the step
+// before it. From feature.Links on, it must leave a step without an outcome unless the step whose link it needs has succeeded.
+func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32, apply func(wave []*Step) error) error {
 	for _, s := range steps {
 		s.Response, s.Err, s.Behind, s.Withheld = nil, nil, nil, false // of an earlier attempt
 	}
 	for len(steps) > 0 {
-		wave, rest := nextWave(steps, nextSeq, linked)
-		if err := apply(wave); err != nil || len(rest) == 0 {
+		for _, s := range steps {
+			s.Link, s.NeedsLink = 0, 0
+		}
+		wave, rest := nextWave(steps, nextSeq, level)
+		if err := apply(wave); err != nil {
 			return err
+		}
+		var untried []*Step
+		for _, s := range wave {
+			if s.NeedsLink != 0 && s.Response == nil && s.Err == nil {
+				untried = append(untried, s)
+			}
+		}
+		rest = append(untried, rest...)
+		if len(rest) == 0 {
+			return nil
 		}
 		failed := map[fsm.Key]*typesv1.ErrorDetail{}
 		for _, s := range wave {
@@ -50,12 +74,14 @@ type chain struct {
 var chainMaps = sync.Pool{New: func() any { return map[fsm.Key]chain{} }}
 
 // nextWave splits the remaining steps into those that can be proposed together, and the
-// rest. A step may join an earlier step of the same instance only if it must fail when the
-// earlier step fails. That holds in three cases:
+// rest. A step may join an earlier step of the same instance only if it is not applied when the
+// earlier step fails. That holds in four cases:
+//   - The steps have neither expected sequence numbers nor positions. The later step needs the link of the earlier one.
+//     A link says nothing about the step's place in the history, so a late step still takes its place.
 //   - The expected sequence numbers of the steps are consecutive, and begin with the
 //     instance's next number or a later one. The later step also names the request of the
 //     earlier one: another client's step may take the place of the earlier step, and then the
-//     later one would have the right number. linked is set if all nodes know such steps.
+//     later one would have the right number.
 //   - The instance has already passed the expected numbers. The shard then applies none of
 //     the steps, and at most finds that they are duplicates.
 //   - The steps have rising positions in one source. The later step fails unless the position
@@ -65,7 +91,7 @@ var chainMaps = sync.Pool{New: func() any { return map[fsm.Key]chain{} }}
 // In all other cases, the steps of an instance are proposed one by one. The first step may
 // fail because a step of another client has its number, and then the second step could still
 // succeed.
-func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, rest []*Step) {
+func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, rest []*Step) {
 	if len(steps) == 1 {
 		return steps, nil
 	}
@@ -73,6 +99,8 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 	defer chainMaps.Put(chains)
 	defer clear(chains)
 	wave = make([]*Step, 0, len(steps))
+	knowsBehind := level >= feature.Behind
+	var size waveSize
 	for _, s := range steps {
 		key, want := s.Key(), s.Request.GetExpectedSeq()
 		c, later := chains[key]
@@ -81,7 +109,15 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 			wave = append(wave, s)
 			continue
 		}
-		if linked && !c.closed && !pastAlone(c.step.Request) && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
+		mayLink := level >= feature.Links && !c.closed && !hasPlace(c.step.Request) && !hasPlace(s.Request)
+		if mayLink && size.of(wave) < maxLinkedBytes {
+			c.step.Link = lastLink.Add(1)
+			s.NeedsLink = c.step.Link
+			wave = append(wave, s)
+			chains[key] = chain{step: s}
+			continue
+		}
+		if knowsBehind && !c.closed && !pastAlone(c.step.Request) && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
 			wave = append(wave, s)
 			if s.Behind = c.step; protocol.Alone(c.step.Request) {
 				s.Behind = c.step.Behind
@@ -93,7 +129,7 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 		if c.next == 0 {
 			c.next = max(nextSeq(key), 1)
 		}
-		chained := linked && c.last >= c.next && want == c.last+1
+		chained := knowsBehind && c.last >= c.next && want == c.last+1
 		past := want != 0 && want < c.next && c.last != 0 && c.last < c.next
 		if c.closed || !chained && !past {
 			c.closed = true
@@ -105,6 +141,22 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 		chains[key] = c
 	}
 	return wave, rest
+}
+
+// hasPlace reports whether a step names its place, by a sequence number or a position.
+func hasPlace(r *spexv1.TransitionRequest) bool {
+	return r.GetExpectedSeq() != 0 || r.GetPosition() != nil
+}
+
+// waveSize measures a growing wave on demand, since most waves have no links.
+type waveSize struct{ steps, bytes int }
+
+func (w *waveSize) of(wave []*Step) int {
+	for _, s := range wave[w.steps:] {
+		w.bytes += s.Request.SizeVT()
+	}
+	w.steps = len(wave)
+	return w.bytes
 }
 
 // rises reports whether b is a later position than a in the same source.

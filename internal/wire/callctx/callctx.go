@@ -21,6 +21,7 @@ const (
 	addressKey
 	callerKey
 	entriesKey
+	deferrableKey
 )
 
 // Trace is a W3C trace context: the values of the headers `traceparent` and
@@ -61,6 +62,20 @@ func Caller(ctx context.Context) string {
 		return p.Addr.String()
 	}
 	return principal
+}
+
+// WithDeferrable returns a context that says whether a leader may defer the steps of the call.
+func WithDeferrable(ctx context.Context, deferrable bool) context.Context {
+	if deferrable == Deferrable(ctx) {
+		return ctx
+	}
+	return context.WithValue(ctx, deferrableKey, deferrable)
+}
+
+// Deferrable reports whether a leader may defer the steps of the call, since nobody waits for the response.
+func Deferrable(ctx context.Context) bool {
+	deferrable, _ := ctx.Value(deferrableKey).(bool)
+	return deferrable
 }
 
 // ID returns the id of the trace, "" without one.
