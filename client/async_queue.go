@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client/internal/spool"
+	"github.com/spexio/spex/internal/wire/deferral"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -61,7 +62,9 @@ type asyncQueue struct {
 	handed  uint64 // calls that were queued
 	left    int    // queued calls that have no answer
 	flushes []*flush
-	count   AsyncStats
+	// permitted is set if an instance may have a permit.
+	permitted bool
+	count     AsyncStats
 	// warnedOfFields is the time of the last warning about dropped fields.
 	warnedOfFields time.Time
 	// unheard has the calls that were not queued and that the Handler has yet to receive. telling
@@ -101,6 +104,9 @@ type asyncChain struct {
 	skipThrough uint64
 	// begin is nil unless the cluster has said that the instance has not begun. The mutex of the queue guards it.
 	begin *beginWait
+	// ctx is that of the first call. The call may be deferred until permit is revoked, which the mutex of the queue guards.
+	ctx    context.Context
+	permit deferral.Permit
 }
 
 // flush is a call of Flush that waits for the queued calls with a seq of at most upTo.
@@ -200,7 +206,11 @@ func (q *asyncQueue) putLocked(key instanceKey, call *asyncCall) *asyncChain {
 	q.handed++
 	q.left++
 	call.seq = q.handed
+	if q.hasBacklogLocked() {
+		q.revokeAllLocked()
+	}
 	if chain := q.chains[key]; chain != nil {
+		chain.permit.Revoke()
 		chain.last.next, chain.last = call, call
 		if chain.begin != nil {
 			chain.begin.next = time.Time{} // the call may be the beginning, or follow from it
@@ -209,6 +219,7 @@ func (q *asyncQueue) putLocked(key instanceKey, call *asyncCall) *asyncChain {
 		return nil
 	}
 	chain := &asyncChain{key: key, first: call, last: call}
+	q.permitLocked(chain)
 	if q.chains[key] = chain; q.readyLocked(chain) {
 		return chain
 	}
@@ -249,6 +260,7 @@ func (q *asyncQueue) flush(ctx context.Context) error {
 	}
 	f := &flush{upTo: q.handed, left: q.left, done: make(chan struct{})}
 	q.flushes = append(q.flushes, f)
+	q.revokeAllLocked()
 	q.mu.Unlock()
 	err := q.await(ctx, f)
 	q.mu.Lock()

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/wire/deferral"
 	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -30,6 +31,8 @@ type callLink struct {
 	// opened is set once the stream is open, and ended once it takes no more calls. atHome is set once waiting steps
 	// may use it; see home. strict is set once the server has said that it ignores no field.
 	opened, ended, atHome, strict atomic.Bool
+	// defers is set once the server has said that it defers steps.
+	defers atomic.Bool
 	// crowded is set if several calls waited when the last message arrived.
 	crowded atomic.Bool
 	ctx     context.Context // ends with the stream
@@ -81,6 +84,7 @@ func (l *callLink) run() {
 		work.Go(func() { l.watch(token) })
 		header, _ := stream.Header() // receive returns the error
 		l.strict.Store(len(header.Get(protocol.StrictHeader)) > 0)
+		l.defers.Store(len(header.Get(deferral.Header)) > 0)
 		err = l.receive(stream)
 	}
 	l.fail(err)
@@ -245,11 +249,16 @@ func (l *callLink) start(f *flight, limit time.Duration) bool {
 		return false
 	}
 	l.tag++
+	permit := l.permitOf(f, limit)
+	head := frames.Frame{Tag: l.tag, Field: f.method.request, Deferrable: permit != nil}
 	// Package proto also checks that all text is UTF-8.
-	err := l.out.Add(l.tag, f.method.request, func(b []byte) ([]byte, error) { return proto.MarshalOptions{}.MarshalAppend(b, f.req) })
+	err := l.out.AddFrame(head, func(b []byte) ([]byte, error) { return proto.MarshalOptions{}.MarshalAppend(b, f.req) })
 	if err != nil {
 		go f.answered(frames.Frame{}, unsendable(err))
 		return true
+	}
+	if permit != nil {
+		f.stopFlush = context.AfterFunc(permit, func() { l.flush(head.Tag) })
 	}
 	w := linkCall{flight: f}
 	if limit > 0 {

@@ -57,6 +57,8 @@ type flight struct {
 	// link is nil if the request must be an ordinary call. tag names the request on it.
 	link *callLink
 	tag  uint64
+	// stopFlush is set if the attempt over the link is deferrable. It ends the watch over its permit.
+	stopFlush func() bool
 
 	// The flight ends with one call of landed, which must not block, or else by sending to ended.
 	landed func(*spexv1.StepResponse, error)
@@ -176,6 +178,9 @@ func (f *flight) wait() error {
 
 // answered takes the result of the attempt over the link. It does not block: the link serves other flights too.
 func (f *flight) answered(answer frames.Frame, failure error) {
+	if f.stopFlush != nil {
+		f.stopFlush()
+	}
 	if failure != nil && f.link.wasRefused() { // the server has not seen the request
 		go func() { f.end(f.repeat()) }()
 		return

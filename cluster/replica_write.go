@@ -37,6 +37,10 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		resp, err := r.serveMock(ctx, req.GetPrincipal(), req.GetRefused(), kind.Mock)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Init{Init: resp}}, err
 	case *peerv1.ForwardRequest_Steps:
+		if kind.Steps.GetFlush() {
+			r.group.Flush()
+			return &peerv1.ForwardResponse{}, r.leads()
+		}
 		steps := batch.Of(kind.Steps.GetSteps()...)
 		err := r.serveSteps(ctx, steps, batch.Ignore)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Steps{Steps: &peerv1.StepBatchResult{Results: batch.Results(steps)}}}, err

@@ -64,6 +64,9 @@ func (r *logReplica) ProposeAll(ctx context.Context, cmds []*statev1.Command) ([
 	return applied, nil
 }
 
+// Flush has nothing to do, since the simulation defers no command.
+func (r *logReplica) Flush() {}
+
 func (r *logReplica) Submit(_ string, commands [][]byte, outcomes shard.Outcomes) error {
 	cmds := make([]*statev1.Command, len(commands))
 	for i, data := range commands {

@@ -54,7 +54,8 @@ func (s *Server) newAPI() *grpc.Server {
 	s.requests = inflight.New(s.cfg.Memory.TotalBytes)
 	opts := rpc.APIOptions{
 		Logger: s.log, Metrics: s.cfg.Metrics, Lifecycle: s.lifecycle, Authenticator: s.guard, SlowRequest: s.cfg.SlowRequest, Trace: s.cfg.Tracing.Adopt(),
-		InProcess: &s.inProcess, AdmitFirst: true, Budget: s.requests, ClusterTime: s.agreedTime,
+		DeferSteps: s.cfg.DeferSteps,
+		InProcess:  &s.inProcess, AdmitFirst: true, Budget: s.requests, ClusterTime: s.agreedTime,
 		Interceptors: []grpc.UnaryServerInterceptor{func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if err := s.gate.check(); err != nil && !isHealth(info.FullMethod) {
 				return nil, err

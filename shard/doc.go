@@ -48,7 +48,7 @@
 // Syncs and the work for each entry dominate the cost of a step. So concurrent commands of a shard share an entry, and
 // one entry of a shard is in flight at a time. An idle shard responds at once. With eight or more commands under way,
 // the next entry waits until most callers have sent again (Group.linger). That wait is limited to the time that the
-// last entry took, and to 10 ms.
+// last entry took, and to 10 ms. Steps for which nobody waits stay in the queue until the next tick; see defer.go.
 //
 // The leader syncs an entry while its followers do. Raft counts a follower's copy only when the leader's own copy is on
 // disk, so a response still means that a majority has synced the entry.

@@ -2,16 +2,21 @@ package shard
 
 import (
 	"sync"
+	"time"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // call is one call of Propose or ProposeAll. The queue's mutex guards all fields
-// except caller and done. After done is closed, the fields no longer change.
+// except caller, deferrable and done. After done is closed, the fields no longer change.
 type call struct {
 	// caller takes turns with others; it is empty for the node itself.
 	caller string
+	// deferrable is set if the commands may wait for the tick.
+	deferrable bool
+	// arrival numbers the calls of a queue.
+	arrival uint64
 
 	done    chan struct{}
 	results []Applied
@@ -37,7 +42,7 @@ type item struct {
 // queue holds the commands that arrive while a batch is in flight. Invariant: waiting <= limit.
 type queue struct {
 	limit int
-	// wake is set when commands were added or the queue was closed.
+	// wake is set when commands are due or the queue was closed.
 	wake signal.Wake
 
 	mu sync.Mutex // guards the fields below and the calls
@@ -53,6 +58,11 @@ type queue struct {
 	wanted  int
 	// crowded is for how many more entries no caller may fill a whole one.
 	crowded int
+	// arrivals counts the calls.
+	arrivals uint64
+	// tick is nil unless all commands are deferred, and flushed is the time of the last flush.
+	tick    *time.Timer
+	flushed time.Time
 	// err is the reason why the queue is closed, nil while it is open.
 	err *fsm.Error
 }
@@ -72,10 +82,13 @@ func (q *queue) add(c *call, commands [][]byte) (room bool, closed *fsm.Error) {
 	if !q.fits(c.caller, len(commands)) {
 		return false, nil
 	}
+	wasEmpty := q.waiting == 0
+	q.arrivals++
+	c.arrival = q.arrivals
 	q.laneOf(c.caller).push(c, commands)
 	q.waiting += len(commands)
 	q.noteLengthLocked()
-	q.wake.Set()
+	q.scheduleLocked(c, wasEmpty)
 	return true, nil
 }
 
@@ -138,7 +151,7 @@ func (q *queue) close(err *fsm.Error) {
 	}
 	q.mu.Unlock()
 	q.fail(batch, err)
-	q.wake.Set()
+	q.release()
 }
 
 // isClosed reports whether the queue was closed.
@@ -155,6 +168,10 @@ func (q *queue) abandon(c *call) (finished, taken bool) {
 	defer q.mu.Unlock()
 	if c.left == 0 {
 		return true, c.taken
+	}
+	if c.deferrable { // a program that ends must not lose steps that would be stored by now
+		q.releaseLocked()
+		return false, true
 	}
 	c.abandoned = true
 	return false, c.taken

@@ -40,6 +40,7 @@ func (g *Group) TransferLeadership(ctx context.Context, to string) error {
 // transfer makes Raft hand leadership to another voter. The parameter to is the id of
 // that voter; if it is empty, Raft chooses the voter.
 func (g *Group) transfer(ctx context.Context, to string) error {
+	g.Flush() // or later steps would reach the new leader first
 	// Raft refuses entries during a transfer, and may lose entries that are not
 	// committed by then. So transfer waits for the batch in flight, and the next batch
 	// waits for the transfer.

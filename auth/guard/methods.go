@@ -41,6 +41,7 @@ var Methods = map[string]Method{
 	spexv1.InstanceService_TransitionBatch_FullMethodName:  {Role: auth.Writer, Place: Each},
 	spexv1.InstanceService_TransitionStream_FullMethodName: {Role: auth.Writer, Place: Each},
 	spexv1.InstanceService_Calls_FullMethodName:            {Role: auth.Writer, Place: Each},
+	spexv1.FlushService_FlushSteps_FullMethodName:          {Role: auth.Writer, Place: Filtered},
 	spexv1.InstanceService_GetInstance_FullMethodName:      {Role: auth.Reader, Place: Instance},
 	spexv1.InstanceService_GetHistory_FullMethodName:       {Role: auth.Reader, Place: Instance},
 	spexv1.InstanceService_ListInstances_FullMethodName:    {Role: auth.Reader, Place: Filtered},

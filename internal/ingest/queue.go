@@ -1,12 +1,14 @@
 package ingest
 
 import (
+	"context"
 	"hash/maphash"
 	"slices"
 	"sync"
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/deferral"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -19,6 +21,8 @@ const (
 	MaxWaitingSteps, MaxWaitingBytes = 8192, 32 << 20
 	// maxBatchBytes keeps a batch well below the size of a message.
 	maxBatchBytes = 1 << 20
+	// backlogSteps is how many waiting steps are a backlog, which is not deferred.
+	backlogSteps = 512
 )
 
 // tally counts steps, and the bytes of their records. It is also a place in the queue: what came before.
@@ -59,6 +63,9 @@ type queue struct {
 	marks       []mark
 	// confirm gets each mark that is due.
 	confirm func(stored func())
+	// permit lets Spex defer batches, except until the first awaited steps are done.
+	permit  deferral.Permit
+	awaited int64
 }
 
 func newQueue() *queue {
@@ -88,6 +95,26 @@ func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 		q.added.steps++
 		q.added.bytes += int64(len(r.JSON) + step.Past.SizeVT())
 	}
+	// An outbox has gathered its rows between two polls, and waits for them.
+	if r.Ready != nil || q.added.steps-q.done.steps >= backlogSteps {
+		q.awaitLocked()
+	}
+}
+
+// awaitLocked keeps Spex from deferring the steps so far.
+func (q *queue) awaitLocked() {
+	q.awaited = q.added.steps
+	q.permit.Revoke()
+}
+
+// batchContext returns the context for a batch, which lets Spex defer it as long as nothing waits for the queue.
+func (q *queue) batchContext(ctx context.Context) context.Context {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.done.steps < q.awaited {
+		return ctx
+	}
+	return q.permit.Grant(ctx)
 }
 
 // next appends the first steps of a lane to batch.
@@ -162,5 +189,6 @@ func (q *queue) below(steps int64) (bool, <-chan struct{}) {
 	if q.added.steps-q.done.steps < steps && q.added.bytes-q.done.bytes < MaxWaitingBytes {
 		return true, nil
 	}
+	q.awaitLocked()
 	return false, q.advanced.Changed()
 }

@@ -109,7 +109,7 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 	for i := range batch {
 		steps[i] = batch[i].step
 	}
-	results, gaveUp := p.Cluster.TransitionBatch(ctx, steps)
+	results, gaveUp := p.Cluster.TransitionBatch(p.queue.batchContext(ctx), steps)
 	if len(results) != len(batch) {
 		return batch, gaveUp
 	}

@@ -112,6 +112,8 @@ type round struct {
 	load  *chaosLoad
 	// web is nil in a round without an HTTP client.
 	web *webCaller
+	// async is nil in a round without deferred steps.
+	async *asyncCaller
 	// timers are instances whose deadlines pass during the faults.
 	timers *timers
 	// ready knows when the shards could report them.
@@ -177,6 +179,7 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	r.timers = startTimers(r.a)
 	r.ready = watchReadiness(r.a, r.probe)
 	r.web = startWebCaller(r.a)
+	r.async = startAsyncCaller(r.a)
 	if r.web != nil && only == nil {
 		list = append(list, strike{fault: isolateCaller})
 	}
@@ -191,6 +194,7 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 		r.strike(newStrike(rng, pause))
 	}
 	r.freeze(last)
+	r.async.end()
 	r.load.end()
 	r.probe.end()
 	elections := r.elections()
@@ -336,6 +340,9 @@ func (r *round) check() *drill.Verdict {
 	defer cancel()
 	r.probe.check(ctx, t)
 	r.web.check(ctx)
+	if r.async != nil {
+		r.async.check(ctx)
+	}
 	v := r.load.check(t, 60*time.Second)
 	if r.walkers != nil {
 		r.walkers.check(t)

@@ -61,6 +61,7 @@ var callsElsewhere = []struct {
 	{"TransitionBatch", `{"transitions": [{"id": "$NEW", "action": "pong"}]}`, `seq:3\b`, ``},
 	{"TransitionStream", `{"id": "$NEW", "action": "ping"}`, `seq:4\b`, ``},
 	{"Calls", `{"calls": [{"tag": 1, "transition": {"id": "$NEW", "action": "pong"}}]}`, `seq:5\b`, ``},
+	{"FlushSteps", `{"ids": ["$NEW"]}`, `^\{\}`, ``},
 	{"DeleteInstance", `{"id": "$NEW"}`, `^\{`, ``},
 	{"MockInstance", `{"spec": "walk", "id": "$NEW", "state": "left"}`, `left`, ``},
 	{"DeleteMatching", `{"state": "left", "where": "true"}`, `deleted:1\b`, namesShard},

@@ -173,6 +173,7 @@ func (a *API) register() error {
 		gateway.RegisterClusterServiceHandlerClient(ctx, a.mux, spexv1.NewClusterServiceClient(conn)),
 		gateway.RegisterWatchServiceHandlerClient(ctx, a.mux, spexv1.NewWatchServiceClient(conn)),
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
+		gateway.RegisterFlushServiceHandlerClient(ctx, a.mux, spexv1.NewFlushServiceClient(conn)),
 		gateway.RegisterSourceServiceHandlerClient(ctx, a.mux, spexv1.NewSourceServiceClient(conn)),
 		gateway.RegisterTriageServiceHandlerClient(ctx, a.mux, spexv1.NewTriageServiceClient(conn)),
 		gateway.RegisterDiagnosisServiceHandlerClient(ctx, a.mux, spexv1.NewDiagnosisServiceClient(conn)),

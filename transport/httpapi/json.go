@@ -174,7 +174,7 @@ func checkEnum(key string, enum protoreflect.EnumDescriptor, given []string) err
 // passedOn are the headers that mean the same to gRPC: the trace context, what caused a step, and the caller's clock. The
 // gateway itself passes Authorization on. Any other header stays behind: the gRPC server trusts what this
 // front says about its callers, so no caller may write such metadata itself.
-var passedOn = []string{"traceparent", "tracestate", "baggage", "spex-after", "spex-sent-at"}
+var passedOn = []string{"traceparent", "tracestate", "baggage", "spex-after", "spex-sent-at", "spex-deferrable"}
 
 // metadataKey returns the gRPC metadata key of an HTTP header that is passed on.
 func metadataKey(header string) (string, bool) {

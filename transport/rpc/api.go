@@ -143,6 +143,8 @@ type APIOptions struct {
 	// SlowRequest is how long a request may take before a line in the log says where its time went.
 	// Default DefaultSlowRequest; negative: never.
 	SlowRequest time.Duration
+	// DeferSteps lets steps for which nobody waits be deferred for up to 100 ms, so that many share a log entry.
+	DeferSteps bool
 	// StreamWindow is how many steps of one TransitionStream may be unanswered
 	// before the server stops reading. Default DefaultStreamWindow.
 	StreamWindow int
@@ -225,6 +227,7 @@ type apiServer struct {
 	spexv1.UnimplementedModelServiceServer
 	spexv1.UnimplementedClusterServiceServer
 	spexv1.UnimplementedAccessServiceServer
+	spexv1.UnimplementedFlushServiceServer
 
 	backend Backend
 	opts    APIOptions
@@ -267,6 +270,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		grpc.ForceServerCodecV2(guardedCodec{frames.Codec, s.panicked}),
 	}, opts.ServerOptions...)...)}
 	server.RegisterService(protocol.StrictInstanceService(), s)
+	spexv1.RegisterFlushServiceServer(server, s)
 	spexv1.RegisterSpecificationServiceServer(server, s)
 	spexv1.RegisterModelServiceServer(server, s)
 	spexv1.RegisterClusterServiceServer(server, s)

@@ -29,12 +29,14 @@ func (t *callStream) begin(data []byte) error {
 		correction = t.api.correction(t.ctx, time.Unix(0, int64(sent)))
 	}
 	var steps []*batch.Step
+	awaited := false // one step that is not deferrable takes the others of its message along
 	start := func() {
+		ctx := t.contextFor(!awaited)
 		for _, part := range batch.Independent(steps) {
 			room.enter()
 			t.workers.Go(func() {
 				defer room.leave()
-				t.takeSteps(part, arrived)
+				t.takeSteps(ctx, part, arrived)
 			})
 		}
 		steps = nil
@@ -54,7 +56,13 @@ func (t *callStream) begin(data []byte) error {
 		correctTimes(req, correction)
 		addSender(req, t.sender)
 		steps = append(steps, &batch.Step{Request: req, Tag: f.Tag})
+		awaited = awaited || !f.Deferrable
 	})
+}
+
+// contextFor returns the context of calls that are deferrable, or are not.
+func (t *callStream) contextFor(deferrable bool) context.Context {
+	return callctx.WithDeferrable(t.ctx, deferrable && t.api.opts.DeferSteps)
 }
 
 // eachCall counts each call of a message as unanswered, and passes it to take. One message can have a million calls, so
@@ -86,10 +94,10 @@ func decodeCall(data []byte, req proto.Message) error {
 }
 
 // takeSteps answers calls of single steps.
-func (t *callStream) takeSteps(steps []*batch.Step, arrived time.Time) {
+func (t *callStream) takeSteps(ctx context.Context, steps []*batch.Step, arrived time.Time) {
 	const method = spexv1.InstanceService_Calls_FullMethodName
 	defer panics.Recover(t.failAfterPanic)
-	ctx, cancel := t.api.withDeadline(t.ctx, method)
+	ctx, cancel := t.api.withDeadline(ctx, method)
 	defer cancel()
 	ctx, ended := t.api.slow.watch(ctx, t.api.opts.Now, spexv1.InstanceService_Transition_FullMethodName, arrived)
 	defer ended(ctx)
@@ -138,7 +146,9 @@ func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction cl
 			t.answerOne(f.Tag, field, answer)
 		}
 	}
-	if t.api.crowd.busy(arrived) {
+	// Deferred beginnings would keep all places until the tick.
+	takesTurn := !f.Deferrable || f.Field != callInit
+	if takesTurn && t.api.crowd.busy(arrived) {
 		t.turns.start(&t.api.opts.Lifecycle.helpers, call)
 		return
 	}
@@ -149,14 +159,17 @@ func (t *callStream) callInTurn(f frames.Frame, arrived time.Time, correction cl
 func (t *callStream) dispatch(f frames.Frame, correction clockCorrection) (field protowire.Number, answer proto.Message, err error) {
 	switch f.Field {
 	case callInit:
-		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f.Message, correction, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
+		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f, correction, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
 		return answerStep, resp, err
 	case callBatch:
-		resp, err := callMethod(t, spexv1.InstanceService_TransitionBatch_FullMethodName, f.Message, correction, &spexv1.TransitionBatchRequest{}, t.api.TransitionBatch)
+		resp, err := callMethod(t, spexv1.InstanceService_TransitionBatch_FullMethodName, f, correction, &spexv1.TransitionBatchRequest{}, t.api.TransitionBatch)
 		return answerBatch, resp, err
 	case callDelete:
-		resp, err := callMethod(t, spexv1.InstanceService_DeleteInstance_FullMethodName, f.Message, correction, &spexv1.DeleteInstanceRequest{}, t.api.DeleteInstance)
+		resp, err := callMethod(t, spexv1.InstanceService_DeleteInstance_FullMethodName, f, correction, &spexv1.DeleteInstanceRequest{}, t.api.DeleteInstance)
 		return answerDelete, resp, err
+	case callFlush:
+		resp, err := callMethod(t, spexv1.FlushService_FlushSteps_FullMethodName, f, correction, &spexv1.FlushStepsRequest{}, t.api.FlushSteps)
+		return answerFlush, resp, err
 	}
 	return 0, nil, &fsm.Error{Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
 		Message: "this node does not know the call: send it as a call of its own, or upgrade the node"}
@@ -164,14 +177,14 @@ func (t *callStream) dispatch(f frames.Frame, correction clockCorrection) (field
 
 // callMethod decodes a request, and calls a method with the same deadline, checks and metrics as for
 // a call outside of a stream.
-func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, correction clockCorrection, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
-	if err := decodeCall(data, req); err != nil {
+func callMethod[Req, Resp proto.Message](t *callStream, name string, f frames.Frame, correction clockCorrection, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
+	if err := decodeCall(f.Message, req); err != nil {
 		return resp, err
 	}
 	correctTimes(req, correction)
 	addSender(req, t.sender)
 	start, nameless := t.api.opts.Now(), lacksRequestID(req)
-	ctx, cancel := t.api.withDeadline(t.ctx, name)
+	ctx, cancel := t.api.withDeadline(t.contextFor(f.Deferrable), name)
 	defer cancel()
 	ctx = callctx.WithLimits(ctx, t.caller.Limits(name))
 	ctx, ended := t.api.slow.watch(ctx, t.api.opts.Now, name, start)

@@ -60,6 +60,7 @@ func (l *peerLink) wasOpen() bool {
 
 // forwardContext returns the context for a request of another node's caller.
 func forwardContext(ctx context.Context, req *peerv1.ForwardRequest) context.Context {
+	ctx = callctx.WithDeferrable(ctx, req.GetDeferrable())
 	return callctx.WithCaller(callctx.WithPrincipal(ctx, req.GetPrincipal()), cmp.Or(req.GetCaller(), req.GetPrincipal()))
 }
 

@@ -323,6 +323,7 @@ func (r *Router) OnShard(ctx context.Context, id uint32, req *peerv1.ForwardRequ
 func Address(ctx context.Context, id uint32, req *peerv1.ForwardRequest) {
 	req.Target = &peerv1.Target{Group: id}
 	req.Principal, req.Limits, req.Caller = callctx.Principal(ctx), api.LimitsProto(callctx.LimitsFrom(ctx)), callctx.Caller(ctx)
+	req.Deferrable = callctx.Deferrable(ctx)
 }
 
 // EffectOf returns the effect of a request. An unknown request counts as a write. If it is

@@ -12,33 +12,26 @@ const (
 	fieldTag    protowire.Number = 1
 )
 
+// fieldDeferrable is that of a Call in spex.v1.
+const fieldDeferrable protowire.Number = 15
+
 // lengthBytes is the size of the length of a nested message. The room for it is left before the message is
 // written, so it has a fixed size. Protobuf allows such lengths.
 const lengthBytes = 4
 
 var errMalformed = errors.New("the message is malformed")
 
-// Mark is where an open frame begins, and where its message does.
-type Mark struct{ frame, message int }
-
-// Open begins a frame at the end of a stream message. The caller appends the message of the frame, which
-// goes into the given field, and then calls Close with the returned mark.
-func Open(b []byte, tag uint64, field protowire.Number) ([]byte, Mark) {
-	var m Mark
-	b, m.frame = OpenMessage(b, fieldFrames)
-	b = protowire.AppendTag(b, fieldTag, protowire.VarintType)
-	b = protowire.AppendVarint(b, tag)
-	b, m.message = OpenMessage(b, field)
-	return b, m
-}
-
-// Close ends a frame.
-func Close(b []byte, m Mark) []byte { return CloseMessage(CloseMessage(b, m.message), m.frame) }
-
-// Append adds a frame to a stream message. The function body appends the message of the frame.
-func Append(b []byte, tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) ([]byte, error) {
+// appendFrame adds a frame to a stream message. The function body appends the message of the frame.
+func appendFrame(b []byte, head Frame, body func([]byte) ([]byte, error)) ([]byte, error) {
 	before := len(b)
-	b, mark := Open(b, tag, field)
+	b, frame := OpenMessage(b, fieldFrames)
+	b = protowire.AppendTag(b, fieldTag, protowire.VarintType)
+	b = protowire.AppendVarint(b, head.Tag)
+	if head.Deferrable {
+		b = protowire.AppendTag(b, fieldDeferrable, protowire.VarintType)
+		b = protowire.AppendVarint(b, 1)
+	}
+	b, message := OpenMessage(b, head.Field)
 	b, err := body(b)
 	if err != nil {
 		return b[:before], err
@@ -46,7 +39,7 @@ func Append(b []byte, tag uint64, field protowire.Number, body func([]byte) ([]b
 	if len(b)-before >= 1<<(7*lengthBytes) {
 		return b[:before], ErrTooLarge
 	}
-	return Close(b, mark), nil
+	return CloseMessage(CloseMessage(b, message), frame), nil
 }
 
 // OpenMessage appends the tag of a nested message and leaves room for its length. The caller appends the
@@ -69,6 +62,8 @@ type Frame struct {
 	Tag     uint64
 	Field   protowire.Number // 0 if the frame has no message
 	Message []byte
+	// Deferrable is set for a call whose response nobody waits for.
+	Deferrable bool
 }
 
 // Split calls f for each frame of a stream message, in order. Any other field that holds a message
@@ -88,6 +83,8 @@ func Split(data []byte, f func(Frame) error) error {
 				frame.Field, frame.Message = field, message
 			case field == fieldTag:
 				frame.Tag = value
+			case field == fieldDeferrable:
+				frame.Deferrable = value != 0
 			}
 			return nil
 		})

@@ -45,21 +45,26 @@ func NewOutbox(limit int) *Outbox {
 // Backlog returns the bytes of the messages that wait, without the newest message.
 func (o *Outbox) Backlog() int64 { return o.backlog.Load() }
 
-// Add appends a frame; see Append.
+// Add appends a frame. The function body appends its message, which goes into the given field.
 func (o *Outbox) Add(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.addLocked(tag, field, body)
+	return o.AddFrame(Frame{Tag: tag, Field: field}, body)
 }
 
-func (o *Outbox) addLocked(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
+// AddFrame is Add with all fields of a frame. The function body takes the place of its Message.
+func (o *Outbox) AddFrame(head Frame, body func([]byte) ([]byte, error)) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.addLocked(head, body)
+}
+
+func (o *Outbox) addLocked(head Frame, body func([]byte) ([]byte, error)) error {
 	o.data = roomy(o.data)
 	data := o.data
 	if data == nil {
 		data = Buffer()
 	}
 	start := len(data)
-	data, err := Append(data, tag, field, body)
+	data, err := appendFrame(data, head, body)
 	switch {
 	case err != nil:
 		return err
@@ -85,7 +90,7 @@ func (o *Outbox) Together(f func(Adder)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	f(func(tag uint64, field protowire.Number, m proto.Message) error {
-		return o.addLocked(tag, field, func(b []byte) ([]byte, error) { return codec.Append(b, m) })
+		return o.addLocked(Frame{Tag: tag, Field: field}, func(b []byte) ([]byte, error) { return codec.Append(b, m) })
 	})
 }
 

@@ -71,6 +71,7 @@ type serverOptions struct {
 	awaitRestore bool
 	// slowRequest is 0 if no request counts as slow.
 	slowRequest time.Duration
+	deferSteps  bool
 	// version is that of the program.
 	version string
 }
@@ -148,6 +149,7 @@ more. The exit status is 3 when the storage has failed: find out why before you 
 	tlsFlags(f, &o.tls)
 	o.auth.flags(f)
 	notify.Flags(f, &o.notify)
+	f.BoolVar(&o.deferSteps, "defer-steps", true, "defer steps for which nobody waits by up to 100 ms, so that many share a log entry and a sync")
 	cli.DurationVar(f, &o.slowRequest, "slow-request", transport.DefaultSlowRequest, "log where the latency of a request came from, if it is above this `time`; 0: never")
 	o.log.Flags(cmd)
 	readAsWritten(cmd.Flags())
@@ -277,7 +279,8 @@ func runServer(ctx context.Context, a *cli.App, o *serverOptions) error {
 		Expect: o.expect, Shards: o.shardCount(), Replicas: o.replicas, Settings: o.settings, Timing: raftTiming, GossipTimings: gossipTimings, Space: o.space,
 		Memory: o.memory.watch(logger, 1)[0], InstanceCacheBytes: int64(o.memory.cache),
 		DeadAfter: o.deadAfter, Placement: cluster.PlacementTiming{Stabilise: o.stabilise, Concurrent: o.moves}, CopyRate: int64(o.copyRate), SlowRequest: cmp.Or(o.slowRequest, -1),
-		Version: o.version, Logger: logger, OnFatal: fatal(a, logger),
+		DeferSteps: o.deferSteps,
+		Version:    o.version, Logger: logger, OnFatal: fatal(a, logger),
 		Hooks: server.Hooks{Now: failpoint.Clock()},
 	})
 	if err != nil {

@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/wire/deferral"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// callFlush is the field of a Call with a FlushStepsRequest.
+const callFlush protowire.Number = 6
+
+// deferredShare is the part of the buffer and of the workers, one in deferredShare, that deferred calls may take. More calls are
+// a backlog.
+const deferredShare = 4
+
+// hasBacklogLocked reports whether so many calls wait that none may be deferred.
+func (q *asyncQueue) hasBacklogLocked() bool {
+	return q.left > min(q.opts.Buffer, q.opts.Workers)/deferredShare
+}
+
+// permitLocked lets the first call of an instance be deferred, unless something waits for it. A call behind it does: that
+// call must reach the leader before the steps that other programs take afterwards.
+func (q *asyncQueue) permitLocked(chain *asyncChain) {
+	chain.ctx = q.ctx
+	if chain.first.next == nil && len(q.flushes) == 0 && !q.hasBacklogLocked() {
+		chain.ctx = chain.permit.Grant(q.ctx)
+		q.permitted = true
+	}
+}
+
+// revokeAllLocked has all deferred calls stored at once.
+func (q *asyncQueue) revokeAllLocked() {
+	if !q.permitted {
+		return
+	}
+	q.permitted = false
+	for _, chain := range q.chains {
+		chain.permit.Revoke()
+	}
+}
+
+// permitOf returns the permit under which a flight is deferred, or nil. limit is that of callLink.start.
+func (l *callLink) permitOf(f *flight, limit time.Duration) context.Context {
+	hasTime := limit <= 0 || limit >= deferral.ShortestTimeout
+	if !hasTime || !l.defers.Load() {
+		return nil
+	}
+	return deferral.Granted(f.ctx)
+}
+
+// flush has the steps of a call stored at once, if it still waits.
+func (l *callLink) flush(tag uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.waiting[tag].flight
+	if f == nil {
+		return
+	}
+	for namespace, ids := range f.instances() {
+		req := &spexv1.FlushStepsRequest{Namespace: namespace, Ids: ids}
+		l.tag++
+		// Nothing waits for this tag. Without the flush, the steps are stored at the next tick.
+		_ = l.out.Add(l.tag, callFlush, func(b []byte) ([]byte, error) { return proto.MarshalOptions{}.MarshalAppend(b, req) })
+	}
+}
+
+// instances returns the identifiers in the request of a flight, by their namespaces.
+func (f *flight) instances() map[string][]string {
+	if f.part == nil {
+		key := f.timed().key()
+		return map[string][]string{key.namespace: {key.id}}
+	}
+	ids := map[string][]string{}
+	for _, step := range f.part.req.Transitions {
+		ids[step.Namespace] = append(ids[step.Namespace], step.Id)
+	}
+	return ids
+}

@@ -1,0 +1,55 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/wire/callctx"
+	"github.com/spexio/spex/internal/wire/deferral"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// deferringBackend is a Backend whose leaders defer the steps of a call with callctx.Deferrable.
+type deferringBackend interface {
+	// PlacesLateSteps reports whether a step that arrives late takes its place in all specifications of a namespace.
+	PlacesLateSteps(namespace string) bool
+	// FlushSteps has the deferred steps of some instances proposed at once.
+	FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) error
+}
+
+// batchContext returns the context of a batch, which says whether its steps may be deferred. The sender of a batch keeps its next steps
+// until the response, so the steps of other senders overtake them. That must not happen where the order of arrival decides.
+func (s *apiServer) batchContext(ctx context.Context, steps []*spexv1.TransitionRequest) context.Context {
+	backend, canDefer := s.backend.(deferringBackend)
+	if !canDefer || !s.opts.DeferSteps {
+		return ctx
+	}
+	if !callctx.Deferrable(ctx) && firstHeader(ctx, deferral.Header) != "1" {
+		return ctx
+	}
+	checked := ""
+	for _, step := range steps {
+		namespace := cmp.Or(step.GetNamespace(), api.DefaultNamespace)
+		if namespace != checked && !backend.PlacesLateSteps(namespace) {
+			return callctx.WithDeferrable(ctx, false)
+		}
+		checked = namespace
+	}
+	return callctx.WithDeferrable(ctx, true)
+}
+
+// FlushSteps has deferred steps stored at once.
+func (s *apiServer) FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) (*spexv1.FlushStepsResponse, error) {
+	if n := len(req.GetIds()); n > spec.MaxBatch {
+		return nil, api.OverLimit("ids", fmt.Sprintf("has %d instances, the limit is %d", n, spec.MaxBatch), "send several requests")
+	}
+	req.Namespace = cmp.Or(req.Namespace, api.DefaultNamespace)
+	backend, canDefer := s.backend.(deferringBackend)
+	if !canDefer {
+		return &spexv1.FlushStepsResponse{}, nil
+	}
+	return &spexv1.FlushStepsResponse{}, backend.FlushSteps(ctx, req)
+}
