@@ -3,6 +3,8 @@
 An instance whose step must be repeated moves to the retry lane, which tries one node after the other. The main lane
 follows it to a node that takes such a step. So the client leaves a node that is cut off, but not for a dead shard.
 Where no thread can run, the caller of `flush` does the work of both lanes.
+
+Spex may defer a batch of the main lane only while the retry lane is empty, whose thread then flushes that batch.
 """
 
 import json
@@ -16,6 +18,7 @@ from typing import Any
 
 from ._clock import monotonic
 from ._context import this_process
+from ._deferral import Deferral, flush_steps
 from ._hosts import may_start_threads
 from ._missing import name_of, name_of_refused, request_of
 from ._queue import Entry, Queue
@@ -54,9 +57,10 @@ class Delivery:
         self._report = report
         self._pid = os.getpid()
         self._batch_bytes = BATCH_BYTES  # status 413 lowers it
-        self._changed = threading.Condition(queue.lock)  # guards the next six fields
+        self._changed = threading.Condition(queue.lock)  # guards the next seven fields
         self._unstarted = [self._run, self._run_retries]
         self._retrying: set[str] = set()  # the instances of the retry lane
+        self._deferral = Deferral()
         self._idle = False
         self._urgent = False
         self._failures = 0  # the rounds of the main lane that have failed in a row
@@ -73,6 +77,8 @@ class Delivery:
         """Have new entries sent soon, or at once. The caller holds the lock of the queue."""
         if self._unstarted and not self.stopped.is_set() and may_start_threads():
             self._start_threads()
+        if urgent or len(self._queue.entries) >= BATCH_STEPS:
+            self._note_wait()
         if urgent or self._idle:
             self._urgent |= urgent
             self._idle = False
@@ -105,6 +111,11 @@ class Delivery:
         for error in errors:
             self._report(error)
 
+    def _note_wait(self) -> None:
+        """Keep Spex from deferring steps. The caller holds the lock of the queue."""
+        if self._deferral.note_wait():
+            self._has_retries.notify()
+
     def _wait_for(self, entries: list[Entry], end: float, patient: bool) -> bool:
         if entries:
             self.wake(urgent=True)
@@ -122,6 +133,7 @@ class Delivery:
         hopeless = self.stopped.is_set() or (unreachable and not patient)
         if hopeless or monotonic() >= end:
             return False
+        self._note_wait()
         if self.lacks_thread:
             self._work_in_caller(end)
         else:
@@ -232,7 +244,11 @@ class Delivery:
     def _run_retries(self) -> None:
         while self._goes_on(self._run_retries):
             with self._changed:
-                self._has_retries.wait_for(lambda: self._retrying, MAX_PAUSE)
+                self._has_retries.wait_for(lambda: self._retrying or self._deferral.to_flush, MAX_PAUSE)
+                deferred = self._deferral.to_flush
+                self._deferral.to_flush = []
+            if deferred:
+                flush_steps(self.new_transport(), deferred)
             transport = Transport(self._endpoints, self._transport.node + 1)
             pause = 2 * LINGER
             while self._retrying and self._rest(pause):
@@ -372,18 +388,32 @@ class Delivery:
     ) -> list[dict[str, Any]]:
         """Return a result for each step of a batch. Status 413 halves the next batches, which grow again slowly."""
         self._halt_if_inherited()
+        deferrable = self._begin_deferral(batch)
         try:
-            results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0])).get("results")
+            results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0]), deferrable).get("results")
         except SpexError as error:
             if error.reason == TOO_LARGE:
                 self._batch_bytes = sum(len(entry.line) for entry in batch) // 2
             raise
+        finally:
+            if deferrable:
+                with self._changed:
+                    self._deferral.end()
         self._halt_if_inherited()
         if not isinstance(results, list) or len(results) != (len(batch) if batch[0].is_step else 0):
             raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
         self._batch_bytes = min(self._batch_bytes + self._batch_bytes // 64 + 1, BATCH_BYTES)
         self._failures = 0
         return results
+
+    def _begin_deferral(self, batch: list[Entry]) -> bool:
+        """Return whether Spex may defer a batch. It must not while other entries wait, or no thread could flush it."""
+        with self._changed:
+            has_all = len(batch) == len(self._queue.entries) and not self._queue.backlog.next_name
+            has_trouble = self._unstarted or self._retrying or self._failures
+            if has_trouble or not has_all or not batch[0].is_step:
+                return False
+            return self._deferral.begin(batch)
 
     def _note_refused(self, entry: Entry, error: SpexError) -> None:
         self._queue.refused += 1

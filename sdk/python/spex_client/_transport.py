@@ -80,7 +80,9 @@ class Transport:
                     raise
         return self.request(path)
 
-    def request(self, path: str, body: bytes | None = None, hurried: bool = False, process: str = "") -> dict[str, Any]:
+    def request(
+        self, path: str, body: bytes | None = None, hurried: bool = False, process: str = "", deferrable: bool = False
+    ) -> dict[str, Any]:
         """Make one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second."""
         patience = 1 if hurried else TIMEOUT - 1
         node = self.node
@@ -91,6 +93,8 @@ class Transport:
         try:
             connection = self._connect()
             headers = self._headers(patience, process)
+            if deferrable:
+                headers["Spex-Deferrable"] = "1"
             with suppress(ConnectionError, ssl.SSLEOFError):  # a proxy may answer and hang up before the body has ended
                 connection.request("POST" if body else "GET", url.path + path, body, headers)
             response = connection.getresponse()

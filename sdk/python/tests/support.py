@@ -36,6 +36,10 @@ class Gateway(ThreadingHTTPServer):
         self.max_bytes = 1 << 30
         self.down = False
         self.refusals = 0
+        self.deferrable = 0  # counts such batches, which wait while `flushed` is not set
+        self.flushed = threading.Event()
+        self.flushed.set()
+        self.flushed_ids: list[str] = []
         self.tls: ssl.SSLContext | None = None
 
     def get_request(self) -> tuple[Any, Any]:
@@ -62,10 +66,16 @@ class _Handler(BaseHTTPRequestHandler):
         if self.server.down:
             self.answer(503, b'{"details":"no upstream"}')
             return
+        if self.headers["Spex-Deferrable"] == "1":
+            self.server.deferrable += 1
+            self.server.flushed.wait(PATIENCE)
         headers = {name: self.headers[name] for name in ("Content-Type", "Spex-Process", "Spex-Sent-At")}
         with urlopen(Request(os.environ["SPEX_URL"] + self.path, body, headers), timeout=PATIENCE) as response:
             content = response.read()
         batch = json.loads(body)
+        if "ids" in batch:
+            self.server.flushed_ids += batch["ids"]
+            self.server.flushed.set()
         self.server.steps.extend(batch.get("transitions", []))
         for dropped in batch.get("dropped", []):
             self.server.names.extend(dropped.get("steps", []))

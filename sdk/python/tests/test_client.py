@@ -62,7 +62,7 @@ class ClientTest(unittest.TestCase):
     def test_steps_keep_their_process_after_a_fork_and_in_the_directory(self) -> None:
         sent: list[tuple[str, str]] = []
 
-        def record(_path: str, body: bytes, _hurried: bool, process: str) -> dict[str, Any]:
+        def record(_path: str, body: bytes, _hurried: bool, process: str, _deferrable: bool) -> dict[str, Any]:
             steps = json.loads(body)["transitions"]
             sent.extend((step["action"], process) for step in steps)
             return {"results": [{} for _ in steps]}

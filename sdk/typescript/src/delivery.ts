@@ -1,4 +1,5 @@
 import { THIS_PROCESS } from "./context.js";
+import { Deferral } from "./deferral.js";
 import { nameOf, nameOfRefused, requestOf } from "./missing.js";
 import { type Entry, isStep, type Queue } from "./queue.js";
 import { startTimer } from "./timer.js";
@@ -43,6 +44,7 @@ export class Delivery {
   /** The instances of the retry lane, which runs as long as it has any. */
   readonly #retrying = new Set<Entry["instance"]>();
   readonly #waiters = new Set<() => void>();
+  readonly #deferral: Deferral;
   #cancelTimer?: () => void;
   #state: "idle" | "lingering" | "sending" | "pausing" = "idle";
   #stopped = false;
@@ -55,16 +57,19 @@ export class Delivery {
     private readonly transport: Transport,
     private readonly report: (error: SpexError) => void,
   ) {
+    this.#deferral = new Deferral(transport);
     this.#schedule("lingering", 0);
   }
 
   /** Has new entries sent soon. */
   wake(): void {
+    if (this.queue.entries.size >= BATCH_STEPS) this.#deferral.noteWait();
     if (this.#state === "idle") this.#schedule("lingering", LINGER_MS);
   }
 
   /** Resolves when a condition holds, the time runs out, or the delivery stops. It keeps the process alive. */
   waitUntil(isOver: () => boolean, timeoutMs: number): Promise<void> {
+    this.#deferral.noteWait();
     if (this.#state === "idle" || this.#state === "lingering") this.#schedule("lingering", 0);
     return new Promise((resolve) => {
       const end = (): void => {
@@ -243,13 +248,22 @@ export class Delivery {
 
   /** Returns a result for each step of a batch. */
   async #post(lane: Lane, body: string, batch: Entry[], hurried = false): Promise<Result[]> {
-    const writer = writerOf(batch[0]);
-    const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, hurried, writer);
+    const deferrable = this.#nothingWaitsFor(batch) && this.#deferral.begin(batch);
+    const manner = { hurried, deferrable, writer: writerOf(batch[0]) };
+    const request = this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, manner);
+    const { results } = await (deferrable ? request.finally(() => this.#deferral.end()) : request);
     if (results?.length !== batch.filter(isStep).length) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }
     this.#batchBytes = Math.min(this.#batchBytes * BATCH_GROWTH, BATCH_BYTES);
     return results;
+  }
+
+  /** Whether a batch has all entries, and neither a caller, a backlog nor a retry waits. */
+  #nothingWaitsFor(batch: Entry[]): boolean {
+    const hasAll = batch.length === this.queue.entries.size && batch.every(isStep) && !this.queue.isRecovering;
+    const hasTrouble = this.#retrying.size > 0 || this.#pause !== LINGER_MS;
+    return hasAll && !hasTrouble && this.#waiters.size === 0;
   }
 
   /** Sends steps, and adds to `blocked` the instances that must be tried again later. */

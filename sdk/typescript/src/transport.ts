@@ -23,6 +23,16 @@ export interface Lane {
   node: number;
 }
 
+/** What the headers of a request say about its steps. */
+interface Manner {
+  /** A shard gets only a second. */
+  hurried?: boolean;
+  /** The process that took the steps. */
+  writer?: string;
+  /** Nobody waits for the response. */
+  deferrable?: boolean;
+}
+
 /** Makes the requests of a lane to one node, and turns to the next node after a failure. */
 export class Transport {
   readonly main: Lane;
@@ -76,15 +86,21 @@ export class Transport {
     }
   }
 
-  /**
-   * Makes one attempt: a POST if there is a body, and else a GET. If hurried, a shard gets only a second.
-   * `writer` is the process that took the steps. It rejects only with a SpexError.
-   */
-  async request<T>(lane: Lane, path: string, body?: string, hurried = false, writer = ""): Promise<T> {
+  /** Makes a POST whose result does not matter. It never rejects, and its failure says nothing about the node. */
+  async hint(path: string, body: string): Promise<void> {
+    try {
+      await text(await this.#send(this.#urls[this.main.node % this.#urls.length] + path, body, { hurried: true }));
+    } catch {
+      // The caller does not depend on it.
+    }
+  }
+
+  /** Makes one attempt: a POST if there is a body, and else a GET. It rejects only with a SpexError. */
+  async request<T>(lane: Lane, path: string, body?: string, manner: Manner = {}): Promise<T> {
     const { node } = lane;
     const url = this.#urls[node % this.#urls.length];
     try {
-      const response = await this.#send(url + path, hurried ? 1000 : TIMEOUT_MS - 1000, writer, body);
+      const response = await this.#send(url + path, body, manner);
       if (response.statusCode === 413) {
         response.destroy(); // the rest of the request may never be read
         throw new SpexError(TOO_LARGE, `${url} answers with status 413: raise its limit for a request's body`);
@@ -102,13 +118,15 @@ export class Transport {
     }
   }
 
-  #send(url: string, patienceMs: number, writer: string, body?: string): Promise<http.IncomingMessage> {
+  #send(url: string, body: string | undefined, manner: Manner): Promise<http.IncomingMessage> {
+    const patienceMs = manner.hurried ? 1000 : TIMEOUT_MS - 1000;
     const headers: http.OutgoingHttpHeaders = {
       "Content-Type": "application/json",
       "Spex-Sent-At": timestamp(),
-      "Spex-Process": writer,
+      "Spex-Process": manner.writer ?? "",
       "Grpc-Timeout": `${patienceMs}m`, // so that the results of healthy shards arrive in time
     };
+    if (manner.deferrable) headers["Spex-Deferrable"] = "1";
     const token = this.#token();
     if (token) headers.Authorization = `Bearer ${token}`;
     const options = { method: body ? "POST" : "GET", headers, timeout: TIMEOUT_MS };
