@@ -23,8 +23,6 @@ import (
 const (
 	// The pause between two readings is lossesEvery, or pausePerNamespace for each namespace if that is longer, up to settle.Longest.
 	lossesEvery, pausePerNamespace = 15 * time.Second, 250 * time.Millisecond
-	// noDeviation is an id that spares the shards sending their deviations.
-	noDeviation = "0000000000"
 )
 
 // namespaceLister is a Cluster whose lists can all be found.
@@ -105,7 +103,7 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 	defer cancel()
 	before := r.counts[namespace]
 	list, err := r.from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
-		Namespace: namespace, Ids: []string{noDeviation}, OnlyList: true, Limit: 1,
+		Namespace: namespace, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1,
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -74,7 +76,7 @@ type place struct {
 // lastRead is the id of a report, and the order of the place before it.
 type lastRead struct{ id, order uint64 }
 
-// answer is the list of deviations of a specification.
+// answer is the list of the deviations of a specification whose findings wait.
 type answer struct {
 	spec specName
 	// before is the number of the first finding that came after the question.
@@ -195,19 +197,35 @@ func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, s
 		if !s.asking[spec] && len(s.asking) < maxAsked {
 			s.asking[spec], s.asked[spec] = true, now
 			a := answer{spec: spec, before: s.queue.Added()}
-			tasks.Go(func() { s.answers <- ask(ctx, list, a) })
+			ids := s.waitingIDs(spec)
+			tasks.Go(func() { s.answers <- ask(ctx, list, ids, a) })
 		}
 	}
 	return s.queue.Release(func(h *settle.Held) bool { return now.Sub(h.Arrived) >= settle.Longest })
 }
 
+// waitingIDs returns the deviations of the findings of a specification that wait, also of the young ones: learn drops a finding whose
+// deviation is not listed. If a request cannot name that many, it returns nil, which asks for all.
+func (s *settling) waitingIDs(spec specName) []string {
+	ids := map[string]bool{}
+	for h := range s.queue.All() {
+		if specOf(h.Report) == spec {
+			ids[cmp.Or(h.Report.GetDeviationId(), triage.NoID)] = true
+		}
+		if len(ids) > api.MaxDeviationIDs {
+			return nil
+		}
+	}
+	return slices.Sorted(maps.Keys(ids))
+}
+
 // ask fills in an answer.
-func ask(ctx context.Context, from lister, a answer) (done answer) {
+func ask(ctx context.Context, from lister, ids []string, a answer) (done answer) {
 	defer panics.Recover(func(p *panics.Panic) { done, done.err = a, p })
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	a.list, a.err = from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
-		Namespace: a.spec.namespace, Spec: a.spec.name, OnlyList: true, Limit: maxListed,
+		Namespace: a.spec.namespace, Spec: a.spec.name, Ids: ids, OnlyList: true, Limit: maxListed,
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: &spexv1.Settling{OnlyTime: true},
 	})
 	return a

@@ -68,7 +68,9 @@ func (d *drillWatch) awaitSettled(ctx context.Context, a *cli.App) {
 // settledUntil returns the time up to which the findings of a specification have settled, or the zero time if a shard does not say.
 func (d *drillWatch) settledUntil(ctx context.Context, key specName) (until time.Time) {
 	_ = inNamespace(ctx, d.options, key.namespace, func(c *client.Client) error { // the caller asks again
-		resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: key.name, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}})
+		resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{
+			Spec: key.name, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true},
+		})
 		if err == nil && len(resp.GetFailures()) == 0 {
 			until = triage.SettledUntil(resp.GetChecked(), key.name)
 		}

@@ -53,6 +53,15 @@ func (l *leftOutSteps) checked(catalog *fsm.Catalog) (list []*spexv1.Checked) {
 	return list
 }
 
+// needs reports whether the list for the request depends on the entry with a key.
+func (r reader) needs(key ledger.Key) bool {
+	if triage.Selects(r.req, key) {
+		return true
+	}
+	// Whether timeouts without a state are listed depends on those of all states.
+	return key.Kind == ledger.Timeout && triage.Selects(r.req, ledger.Key{Spec: key.Spec, Kind: ledger.Timeout})
+}
+
 // addParts adds the parts of up to most entries to a response. If there are more, the entries that the request selects stay, and
 // of them the most frequent.
 func (r reader) addParts(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, entries []*ledger.Entry, most int) {
@@ -70,7 +79,7 @@ func (r reader) addParts(catalog *fsm.Catalog, resp *spexv1.ListDeviationsRespon
 	}
 	for i, e := range entries {
 		switch {
-		case i < most:
+		case i < most && r.needs(e.Key):
 			resp.List = append(resp.List, r.part(e))
 		case e.Kind == ledger.Step:
 			r.countPart(catalog, r.part(e))

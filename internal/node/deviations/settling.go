@@ -146,6 +146,8 @@ func (y *young) read(lost uint64) {
 				y.unchecked[ruleName{spec, key.Rule}]++
 			case unsettled && r.GetTime() <= y.backupTime:
 				countUnsettled(y.restoredPart(key), r)
+			case unsettled && d == nil && !triage.Selects(y.req, key): // the estimate for a deviation is that of the whole list
+				y.revised[spec] = true
 			case key.Kind == ledger.Unchecked, d == nil:
 			case !unsettled:
 				found[d] = max(found[d], r.GetTime())

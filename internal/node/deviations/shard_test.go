@@ -58,3 +58,27 @@ func TestAShardLeavesOutTheWithdrawnFindingsOfADeletedVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestAShardSendsOnlyThePartsThatTheIDsNeed(t *testing.T) {
+	header := &statev1.ShardHeader{FeatureLevel: fsm.FeatureLevel}
+	records := []*statev1.Record{{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}}
+	timeout := func(state string) ledger.Key {
+		key := ledger.Key{Namespace: "shop", Spec: "order", Version: 1, Kind: ledger.Timeout}
+		key.Transition.From = state
+		return key
+	}
+	for _, state := range []string{"new", "paid"} {
+		e := ledger.Entry{Key: timeout(state), Count: 1}
+		records = append(records, e.Record())
+	}
+	shard := fsm.NewShard()
+	if err := shard.Restore(snapshotOf(t, records...)); err != nil {
+		t.Fatal(err)
+	}
+	for state, want := range map[string]int{"sent": 0, "paid": 1, "": 2} {
+		req := &spexv1.ListDeviationsRequest{Namespace: "shop", Ids: []string{timeout(state).ID()}, Periods: &spexv1.Periods{}}
+		if parts := OfShard(shard, fsm.NewCatalog(), req, 10, time.Unix(1e9, 0)).List; len(parts) != want {
+			t.Errorf("for the state %q: %v, want %d parts", state, parts, want)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strconv"
-	"strings"
 
 	"github.com/spexio/spex/model"
 )
@@ -30,7 +29,14 @@ func (k Key) ID() string {
 
 // IDOf returns the id for some names, in hexadecimal digits.
 func IDOf(names ...string) string {
-	sum := sha256.Sum256([]byte(strings.Join(names, "\x00")))
+	text := make([]byte, 0, 256) // on the stack: a request for some ids computes those of all deviations
+	for i, name := range names {
+		if i > 0 {
+			text = append(text, 0)
+		}
+		text = append(text, name...)
+	}
+	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:IDBytes])
 }
 

@@ -31,6 +31,9 @@ const (
 // Kinds lists the kinds of deviations.
 func Kinds() []string { return []string{Step, RuleBroken, RuleOverdue, Timeout, Lost, Unlisted} }
 
+// NoID is the id of no deviation. A request for it gets what stands beside the list, and spares the shards sending their deviations.
+const NoID = "0000000000"
+
 // IsID reports whether a text has the form of an id.
 func IsID(text string) bool {
 	b, err := hex.DecodeString(text)

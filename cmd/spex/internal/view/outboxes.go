@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -28,7 +29,7 @@ type Finder interface {
 // It does not wait for an outbox whose relay has stopped: the list of deviations names that one, and fails its gates.
 // It calls waiting before each pause.
 func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder, spec string, waiting func()) error {
-	req := &spexv1.ListDeviationsRequest{Spec: spec, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}}
+	req := &spexv1.ListDeviationsRequest{Spec: spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}}
 	var began *timestamppb.Timestamp
 	for waited := time.Duration(0); ; waited += outboxPause {
 		resp, err := c.FindDeviations(ctx, req)
