@@ -19,11 +19,8 @@ import (
 
 // SetWatermark says how far a source has read. It leaves alone the specifications that the caller has no role for.
 func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	// needLevel also refreshes the catalog. An old one would say that the source has no watermark, and a release would leave it in place.
 	if err := n.catalog.needLevel(ctx, feature.EventTime, "a watermark"); err != nil {
-		return nil, err
-	}
-	// An old catalog would say that the source has no watermark, and a release would leave it in place.
-	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}
 	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)

@@ -25,11 +25,13 @@ type catalog struct {
 	group   group
 	// changes fires after every applied entry.
 	changes signal.Broadcast
+	agenda  agenda
 	lease   *catalogLease
 }
 
 func newCatalog(n *Node) *catalog {
 	c := &catalog{node: n, machine: fsm.NewCatalog()}
+	c.agenda.machine = c.machine
 	c.lease = &catalogLease{refresh: c.refresh}
 	return c
 }
@@ -37,8 +39,14 @@ func newCatalog(n *Node) *catalog {
 func (c *catalog) open() (err error) {
 	cfg := c.node.groupConfig(store.CatalogGroup)
 	cfg.Machine = c.machine
-	cfg.OnApply = func(uint64, []byte, []fsm.Result) { c.changes.Fire() }
-	cfg.OnRestore = func(uint64) { c.changes.Fire() }
+	cfg.OnApply = func(_ uint64, entry []byte, _ []fsm.Result) {
+		c.agenda.applied(entry)
+		c.changes.Fire()
+	}
+	cfg.OnRestore = func(uint64) {
+		c.agenda.advance()
+		c.changes.Fire()
+	}
 	// Everything on the node refers to this one group and machine, so only a restart of
 	// the process can open the catalog again.
 	cfg.OnStuck = func(err error) {

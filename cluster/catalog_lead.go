@@ -14,7 +14,7 @@ import (
 type leaderWork struct {
 	// every is the interval of the rounds.
 	every time.Duration
-	// onChange adds a round at the start, and one after each change of the catalog.
+	// onChange adds a round at the start, and one after each change of the agenda.
 	onChange bool
 	// everyNode begins each round, whether the node leads or not. It may be nil.
 	everyNode func(context.Context)
@@ -39,7 +39,7 @@ func (c *catalog) whileLeading(ctx context.Context, work leaderWork) {
 			return
 		}
 		if work.onChange {
-			changed = c.changes.Changed()
+			changed = c.agenda.changes.Changed()
 		}
 		if work.everyNode != nil {
 			work.everyNode(ctx)
@@ -82,7 +82,7 @@ func (c *catalog) endOverdue(ctx context.Context) {
 	if _, leading := c.group.Leading(); !leading || !c.node.clock.Reliable() {
 		return
 	}
-	for _, m := range c.machine.Models() {
+	for _, m := range c.agenda.models() {
 		c.withdrawExpired(ctx, m)
 		if m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING && c.node.clock.Now().After(m.SealDeadline) {
 			if err := c.abortSeal(ctx, m); err != nil {

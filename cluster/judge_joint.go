@@ -14,12 +14,21 @@ import (
 // while this node leads the catalog. The shards cannot do so, since each knows only its own
 // deviations.
 func (c *catalog) jointLoop(ctx context.Context) {
+	var done uint64 // the revision of the agenda at which nothing was left to judge
 	// No change wakes the loop after a failure, so it also tries again at intervals.
 	c.whileLeading(ctx, leaderWork{every: time.Second, onChange: true, lead: func(ctx context.Context, _ uint64) (more bool) {
-		for _, m := range c.machine.Models() {
+		revision := c.agenda.revision()
+		if revision == done {
+			return false
+		}
+		done = revision
+		for _, m := range c.agenda.models() {
 			again, err := c.joint().JudgeTogether(ctx, m)
 			if err != nil && ctx.Err() == nil {
 				c.node.log.Warn("could not judge deviations together; the node will try again", "spec", m.Key.Name, "error", err)
+			}
+			if again || err != nil {
+				done = 0
 			}
 			more = more || again && err == nil
 		}

@@ -14,8 +14,15 @@ const retireEvery = time.Second
 // retireLoop begins to retire the oldest versions of a specification that has more versions
 // than the cluster is set to keep. It does so while this node leads the catalog.
 func (c *catalog) retireLoop(ctx context.Context) {
+	var done uint64 // the revision of the agenda before the last round that succeeded
 	c.whileLeading(ctx, leaderWork{every: retireEvery, lead: func(ctx context.Context, _ uint64) bool {
-		if err := c.retireOldVersions(ctx); err != nil && ctx.Err() == nil {
+		revision := c.agenda.revision()
+		if revision == done {
+			return false
+		}
+		if err := c.retireOldVersions(ctx); err == nil {
+			done = revision
+		} else if ctx.Err() == nil {
 			c.node.log.Warn("could not retire old versions of specifications; the node will try again", "error", err)
 		}
 		return false

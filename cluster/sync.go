@@ -40,8 +40,10 @@ func (r *replica) follower() *models.Follower {
 // syncLoop keeps the shard and the catalog in step while this node leads the shard: it
 // compares their states and removes the differences.
 func (r *replica) syncLoop(ctx context.Context) {
+	agenda := &r.node.catalog.agenda
+	var seen uint64 // the index of the shard at the last tick
 	for idle := false; ; {
-		changed := r.node.catalog.changes.Changed()
+		changed := agenda.changes.Changed()
 		more, err := r.syncOnce(ctx)
 		if err != nil && ctx.Err() == nil {
 			r.log.Info("could not bring the shard and the catalog in step yet; the node tries again", "error", err)
@@ -60,7 +62,12 @@ func (r *replica) syncLoop(ctx context.Context) {
 		case <-changed:
 		case <-r.syncWake:
 		case <-time.After(signal.UntilNext(time.Second)):
-			r.inStep.Store(0)
+			// The shard's own entries can make a difference too. Time alone can only free a version that is being retired.
+			applied := r.machine.Applied()
+			if applied != seen || agenda.retiring() {
+				r.inStep.Store(0)
+			}
+			seen = applied
 			idle = true
 		case <-ctx.Done():
 			return
@@ -87,11 +94,11 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 	}
 	// Some acknowledgements must wait until the outbox has been sent. Sending its items
 	// changes the catalog, so the check below does not skip these acknowledgements.
-	at := r.node.catalog.machine.Applied()
+	at := r.node.catalog.agenda.revision()
 	if r.inStep.Load() == at {
 		return more, nil
 	}
-	models := r.node.catalog.machine.Models()
+	models := r.node.catalog.agenda.models()
 	err = errors.Join(f.FollowCatalog(ctx, models), f.Acknowledge(ctx, models), f.DropRetired(ctx, models))
 	if err == nil && !more {
 		r.inStep.Store(at)
