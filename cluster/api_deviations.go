@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spexio/spex/api"
@@ -25,33 +26,45 @@ func (n *Node) deviationService() deviations.Service {
 	probe := func(ctx context.Context, req *peerv1.ProbeRequest) deviations.Probes {
 		return probeShards(ctx, rounds, req)
 	}
-	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (got deviations.Answers) {
+	var oldCatalog atomic.Bool // like a shard, a catalog that has failed is not waited for again
+	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest, mayOutline bool) (got deviations.Answers) {
 		ctx, cancel := answerContext(ctx)
 		defer cancel()
 		var refreshing panics.Group
-		if !stale(req.GetConsistency()) {
+		if !stale(req.GetConsistency()) && !oldCatalog.Load() {
 			refreshing.Go(func() {
 				short, cancel := context.WithTimeout(ctx, decisionPatience)
 				defer cancel()
 				err := n.catalog.refresh(short)
-				if got.OldCatalog = err != nil; got.OldCatalog && !errors.Is(err, context.Canceled) {
+				oldCatalog.Store(err != nil)
+				if err != nil && !errors.Is(err, context.Canceled) {
 					n.log.Info("could not read the newest decisions about deviations: the list has those that this node knows", "error", err)
 				}
 			})
 		}
 		for _, a := range rounds.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
-			return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
+			return &peerv1.ForwardRequest{MayOutline: mayOutline, Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
 		}) {
 			if a.Err != nil {
 				got.Failures = append(got.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
 			} else {
 				got.Shards = append(got.Shards, a.Resp.GetDeviations())
+				got.Outlined = got.Outlined || a.Resp.GetOutlined()
 			}
 		}
 		refreshing.Wait()
+		got.OldCatalog = oldCatalog.Load()
 		return got
 	}
-	return deviations.Service{Catalog: n.catalog.machine, Now: n.clock.Now, Ask: ask, Probe: probe, Propose: n.catalog.propose}
+	return deviations.Service{
+		Catalog: n.catalog.machine, Now: n.clock.Now, Probe: probe, Propose: n.catalog.propose,
+		Ask: func(ctx context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
+			return ask(ctx, req, false)
+		},
+		Outline: func(ctx context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
+			return ask(ctx, req, true)
+		},
+	}
 }
 
 // ListDeviations returns what is wrong in a namespace, and what was not checked. It lists a shard that does not respond among the failures.

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -141,18 +142,23 @@ func (historyTokens) Open(token string) (incarnation, seq uint64, ok bool) {
 // serveDeviations returns as many deviations as fit into one answer and into the memory of a list, the most frequent
 // ones first. It does not apply the limit of the request: a deviation that is rare here
 // may be frequent on other shards.
-func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest, mayOutline bool) (*peerv1.ForwardResponse, error) {
 	if _, err := r.prepareRead(ctx, req.GetConsistency(), 0); err != nil {
 		return nil, err
 	}
 	most := r.node.lists.Share(int(r.node.catalog.machine.Cluster().Shards))
 	now := r.node.clock.Now()
-	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, most, now)
+	read := deviations.OfShard
+	outlined := mayOutline && deviations.WorthOutlining(r.machine, r.node.catalog.machine, req, most)
+	if outlined {
+		read = deviations.OutlineOfShard
+	}
+	resp := read(r.machine, r.node.catalog.machine, req, most, now)
 	if clock.LogAhead(r.machine.Time(), now) > 0 {
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.LogAhead})
 	}
 	boundDeviations(resp)
-	return resp, nil
+	return &peerv1.ForwardResponse{Outlined: outlined, Response: &peerv1.ForwardResponse_Deviations{Deviations: resp}}, nil
 }
 
 // maxAnswerBytes bounds answers whose size does not follow from their number of elements.

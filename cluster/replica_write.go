@@ -63,8 +63,7 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		resp, err := r.serveProbe(ctx, kind.Probe)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Probe{Probe: resp}}, err
 	case *peerv1.ForwardRequest_Deviations:
-		resp, err := r.serveDeviations(ctx, kind.Deviations)
-		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Deviations{Deviations: resp}}, err
+		return r.serveDeviations(ctx, kind.Deviations, req.GetMayOutline())
 	case *peerv1.ForwardRequest_Models:
 		resp, err := r.serveModels(ctx, kind.Models)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Models{Models: resp}}, err

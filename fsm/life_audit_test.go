@@ -45,6 +45,7 @@ func (l *life) audit() {
 	if diff != "" && l.books.exact { // after an upgrade, an index knows less about the instances that its replica has not written again
 		l.failf("the list of deviations depends on the replicas in%s", diff)
 	}
+	l.comparePages(namespace)
 	l.balance()
 }
 

@@ -22,6 +22,8 @@ type DeviationSelection struct {
 	Most int
 	// LeftOut, if set, hears of each deviation that is not wanted or has no room.
 	LeftOut func(DeviationCount)
+	// Unexplained spares making explanations. A view then has only one that is stored.
+	Unexplained bool
 }
 
 // DeviationCount is what a deviation adds to the number of checked steps.
@@ -52,7 +54,11 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 	copies, cut := s.copyDeviations(sel)
 	list = slices.Grow(list, len(copies))
 	for _, d := range copies {
-		list = append(list, d.version.deviationView(d.deviation))
+		if sel.Unexplained {
+			list = append(list, d.version.unexplainedView(d.deviation))
+		} else {
+			list = append(list, d.version.deviationView(d.deviation))
+		}
 	}
 	return list, cut
 }

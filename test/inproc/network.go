@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/testkit/memnet"
@@ -17,6 +18,9 @@ var errCut = errors.New("the network between the nodes is cut")
 // network knows every connection between nodes, and breaks those that a partition separates. Gossip
 // bypasses it, since gossip decides nothing.
 type network struct {
+	// received counts the bytes of the responses that nodes have read from each other.
+	received atomic.Int64
+
 	mu sync.Mutex // guards the fields below
 	// owner maps a peer address to the node that listens there.
 	owner map[string]int
@@ -131,6 +135,7 @@ func (c *peerConn) Read(b []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(b)
 		if err != nil || !c.silenced() {
+			c.net.received.Add(int64(n))
 			return n, err
 		}
 	}

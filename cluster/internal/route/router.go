@@ -385,7 +385,7 @@ func (r *Router) onReplica(ctx context.Context, id uint32, req *peerv1.ForwardRe
 		last, early = err, early || lacksShard(err)
 	}
 	if early || lacksShard(last) {
-		return r.OnShard(ctx, id, &peerv1.ForwardRequest{Slots: req.Slots, Request: req.Request})
+		return r.OnShard(ctx, id, &peerv1.ForwardRequest{Slots: req.Slots, MayOutline: req.MayOutline, Request: req.Request})
 	}
 	return nil, last
 }

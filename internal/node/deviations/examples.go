@@ -22,8 +22,7 @@ func (r reader) withExamples(entries []*ledger.Entry) []*ledger.Entry {
 		filter.Specs = []string{r.req.GetSpec()}
 	}
 	withdrawn := map[settle.Finding]bool{}
-	onlyCounts := r.req.GetPeriods() != nil && r.req.GetPeriods().GetCount() == 0
-	for next, more := uint64(0), !onlyCounts; more && len(lacking) > 0; {
+	for next, more := uint64(0), !onlyCounts(r.req); more && len(lacking) > 0; {
 		page := r.shard.Reports(next, filter, reportPage)
 		for _, report := range page.Reports {
 			key, _ := ledger.KeyOf(report)

@@ -29,6 +29,8 @@ type Service struct {
 	Now     func() time.Time
 	// Ask asks all shards, and makes Catalog as new as the request wants it.
 	Ask func(context.Context, *spexv1.ListDeviationsRequest) Answers
+	// Outline is Ask, but a shard may respond with OutlineOfShard. It may be nil.
+	Outline func(context.Context, *spexv1.ListDeviationsRequest) Answers
 	// Probe asks the leaders of all shards.
 	Probe func(context.Context, *peerv1.ProbeRequest) Probes
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect.
@@ -42,6 +44,8 @@ type Answers struct {
 	Failures []*spexv1.ShardFailure
 	// OldCatalog is set if the catalog may be older than the request wants it.
 	OldCatalog bool
+	// Outlined is set if any shard has sent outlines.
+	Outlined bool
 }
 
 // List returns the deviations that a request asks for, and what was not checked.
@@ -49,7 +53,17 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	now := s.Now()
 	req = proto.CloneOf(req)
 	req.Periods = triage.Periods(req, now)
-	resp, f := s.gather(ctx, req)
+	if s.Outline != nil && isPage(req) {
+		if resp := s.page(ctx, req, now); resp != nil {
+			return resp
+		}
+	}
+	return s.list(ctx, req, s.Ask(ctx, req), now)
+}
+
+// list makes the response from the answers of the shards, whose parts it changes.
+func (s Service) list(ctx context.Context, req *spexv1.ListDeviationsRequest, got Answers, now time.Time) *spexv1.ListDeviationsResponse {
+	resp, f := s.gather(ctx, req, got)
 	triage.List(resp, req, f, now)
 
 	if resp.Rules = f.Rules; !req.GetOnlyList() {
@@ -71,14 +85,17 @@ func (s Service) Count(ctx context.Context, namespace string) triage.Counts {
 	req.Periods = triage.Periods(req, now)
 	req.Periods.Count = 0 // no courses
 	req.Settling = settle.AwaitNone()
-	resp, f := s.gather(ctx, req)
+	ask := s.Ask
+	if s.Outline != nil {
+		ask = s.Outline
+	}
+	resp, f := s.gather(ctx, req, ask(ctx, req))
 	return triage.Count(resp.GetFailures(), req, f, now)
 }
 
-// gather asks the shards and the catalog. The response only says which shards failed, and whether one had more than it sent.
-func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, triage.Findings) {
+// gather joins the answers with the catalog. The response only says which shards failed, and whether one had more than it sent.
+func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, got Answers) (*spexv1.ListDeviationsResponse, triage.Findings) {
 	namespace := req.GetNamespace()
-	got := s.Ask(ctx, req)
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
 	f := triage.Findings{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}

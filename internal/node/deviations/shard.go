@@ -28,14 +28,24 @@ import (
 // on other shards. But it returns no more than most deviating steps, and as many other parts; the response says if it lacks some.
 // The catalog may be a little old.
 func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, most int, now time.Time) *spexv1.ListDeviationsResponse {
+	return reader{shard: shard, req: req}.read(catalog, most, now)
+}
+
+func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.ListDeviationsResponse {
+	shard, req := r.shard, r.req
 	lastReport := shard.LastReport()
 	resp := &spexv1.ListDeviationsResponse{Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
 	leftOut := leftOutSteps{req: req, versions: map[fsm.SpecKey]reader{}}
-	resp.Deviations, resp.Truncated = api.SomeDeviations(shard, req, most, leftOut.count)
+	if r.outline {
+		resp.Deviations, resp.Truncated = r.outlineSteps(most, leftOut.count)
+	} else {
+		resp.Deviations, resp.Truncated = api.SomeDeviations(shard, req, most, leftOut.count)
+	}
 	if req.GetPeriods() == nil { // a node of an earlier release asks
 		return resp
 	}
-	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}, tallied: map[ledger.Key]stepCount{}}
+	r.checked = map[string]*spexv1.Checked{}
+	r.tallied = map[ledger.Key]stepCount{}
 	resp.Summary = &spexv1.DeviationSummary{}                               // tells this response from that of an earlier release
 	if req.GetWithDue() && shard.Unreported(now, horizonOf(catalog, req)) { // before the ledger, which has all that is not due
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Due})
@@ -110,6 +120,8 @@ type reader struct {
 	checked map[string]*spexv1.Checked
 	// tallied has the steps of each transition that the tallies have counted. Its keys have no version.
 	tallied map[ledger.Key]stepCount
+	// outline is set if the parts need no explanations.
+	outline bool
 }
 
 // stepCount counts steps, of which inTime came in the time of the request.
@@ -168,8 +180,10 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 		d.FirstInstance, d.FirstTime, d.FirstEventTime = f.GetStep().GetKey().GetId(), triage.Timestamp(f.GetTime()), happened(f)
 	}
 	for _, report := range e.Recent {
-		o := r.occurrence(report)
-		o.Explanation = cmp.Or(o.Explanation, d.Explanation)
+		o := unexplained(report)
+		if !r.outline {
+			o.Explanation = cmp.Or(r.explain(report), d.Explanation)
+		}
 		d.Occurrences = append(d.Occurrences, o)
 		if e.Rule != "" && d.Transition == nil {
 			d.Transition = &typesv1.Transition{Action: report.GetFinding().GetAction()}
@@ -190,16 +204,26 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 }
 
 func (r reader) occurrence(report *statev1.ReportRecord) *spexv1.Occurrence {
-	o := &spexv1.Occurrence{
-		Instance: report.GetStep().GetKey().GetId(), Seq: report.GetStep().GetSeq(), Time: triage.Timestamp(report.GetTime()), EventTime: happened(report),
-		Explanation: report.GetJudgement().GetExplanation(), Withdrawn: report.GetFinding().GetWithdrawn(),
-	}
-	if report.GetFinding() != nil {
-		o.Explanation = r.shard.Finding(report).GetExplanation()
-	} else if report.GetKind() == ledger.Timeout {
-		o.Explanation = fmt.Sprintf("%q took no further step in time after step %d.", o.Instance, o.Seq)
-	}
+	o := unexplained(report)
+	o.Explanation = r.explain(report)
 	return o
+}
+
+func unexplained(report *statev1.ReportRecord) *spexv1.Occurrence {
+	return &spexv1.Occurrence{
+		Instance: report.GetStep().GetKey().GetId(), Seq: report.GetStep().GetSeq(), Time: triage.Timestamp(report.GetTime()), EventTime: happened(report),
+		Withdrawn: report.GetFinding().GetWithdrawn(),
+	}
+}
+
+func (r reader) explain(report *statev1.ReportRecord) string {
+	switch {
+	case report.GetFinding() != nil:
+		return r.shard.Finding(report).GetExplanation()
+	case report.GetKind() == ledger.Timeout:
+		return fmt.Sprintf("%q took no further step in time after step %d.", report.GetStep().GetKey().GetId(), report.GetStep().GetSeq())
+	}
+	return report.GetJudgement().GetExplanation()
 }
 
 // happened returns the event time of a report. That of a missed deadline is about the step which opened it, so it is left out.

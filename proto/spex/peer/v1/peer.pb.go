@@ -184,6 +184,8 @@ type ForwardRequest struct {
 	// For a request about all instances of a shard: the slots that the sender expects the shard to own. A replica that
 	// still has more, since it has not applied a split, does not respond.
 	Slots *SlotSpan `protobuf:"bytes,800,opt,name=slots,proto3" json:"slots,omitempty"`
+	// For deviations: the shard may leave out all that decides neither the count, the state nor the place of a deviation.
+	MayOutline bool `protobuf:"varint,1110,opt,name=may_outline,json=mayOutline,proto3" json:"may_outline,omitempty"`
 	// For init and steps: nobody waits for the response, so the leader may defer them.
 	Deferrable bool `protobuf:"varint,1100,opt,name=deferrable,proto3" json:"deferrable,omitempty"`
 	// Types that are valid to be assigned to Request:
@@ -288,6 +290,13 @@ func (x *ForwardRequest) GetSlots() *SlotSpan {
 		return x.Slots
 	}
 	return nil
+}
+
+func (x *ForwardRequest) GetMayOutline() bool {
+	if x != nil {
+		return x.MayOutline
+	}
+	return false
 }
 
 func (x *ForwardRequest) GetDeferrable() bool {
@@ -1356,6 +1365,8 @@ type ForwardResponse struct {
 	// If the request has slots: the splits in which the shard has given some of them away, the oldest first. The response
 	// covers exactly the rest.
 	Splits []*v11.Split `protobuf:"bytes,800,rep,name=splits,proto3" json:"splits,omitempty"`
+	// The shard has made use of may_outline. One of an earlier release never does.
+	Outlined bool `protobuf:"varint,1110,opt,name=outlined,proto3" json:"outlined,omitempty"`
 	// Types that are valid to be assigned to Response:
 	//
 	//	*ForwardResponse_Init
@@ -1413,6 +1424,13 @@ func (x *ForwardResponse) GetSplits() []*v11.Split {
 		return x.Splits
 	}
 	return nil
+}
+
+func (x *ForwardResponse) GetOutlined() bool {
+	if x != nil {
+		return x.Outlined
+	}
+	return false
 }
 
 func (x *ForwardResponse) GetResponse() isForwardResponse_Response {
@@ -3615,7 +3633,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xd1\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xf3\n" +
 	"\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
@@ -3624,7 +3642,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\arefused\x18\x04 \x01(\tR\arefused\x120\n" +
 	"\x06limits\x18\xc8\x01 \x03(\v2\x17.spex.peer.v1.SpecLimitR\x06limits\x12\x17\n" +
 	"\x06caller\x18\xc9\x01 \x01(\tR\x06caller\x12-\n" +
-	"\x05slots\x18\xa0\x06 \x01(\v2\x16.spex.peer.v1.SlotSpanR\x05slots\x12\x1f\n" +
+	"\x05slots\x18\xa0\x06 \x01(\v2\x16.spex.peer.v1.SlotSpanR\x05slots\x12 \n" +
+	"\vmay_outline\x18\xd6\b \x01(\bR\n" +
+	"mayOutline\x12\x1f\n" +
 	"\n" +
 	"deferrable\x18\xcc\b \x01(\bR\n" +
 	"deferrable\x122\n" +
@@ -3721,9 +3741,10 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
 	"\bSlotSpan\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
-	"\x03end\x18\x02 \x01(\rR\x03end\"\xb9\a\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\"\xd6\a\n" +
 	"\x0fForwardResponse\x12-\n" +
-	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12+\n" +
+	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12\x1b\n" +
+	"\boutlined\x18\xd6\b \x01(\bR\boutlined\x12+\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x15.spex.v1.StepResponseH\x00R\x04init\x125\n" +
 	"\x05steps\x18\v \x01(\v2\x1d.spex.peer.v1.StepBatchResultH\x00R\x05steps\x129\n" +
