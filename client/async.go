@@ -137,7 +137,7 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // those that were not sent.
 //
 // A server may defer a call for up to 100 ms, so that many calls share a write to its disk. Flush, a further call of the same
-// instance and a backlog end that wait at once.
+// instance and a backlog end that wait at once. A call that waits only because of the deferral is sent even if the deferred call fails.
 //
 // A call fails only if it is wrong itself, or names something that does not exist. It waits, for however long, during an
 // outage and for what an operator can mend: a token, a certificate, a lack of room, a cluster that is not restored yet.

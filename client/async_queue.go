@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client/internal/spool"
-	"github.com/spexio/spex/internal/wire/deferral"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -103,10 +102,8 @@ type asyncChain struct {
 	failed      error
 	skipThrough uint64
 	// begin is nil unless the cluster has said that the instance has not begun. The mutex of the queue guards it.
-	begin *beginWait
-	// ctx is that of the first call. The call may be deferred until permit is revoked, which the mutex of the queue guards.
-	ctx    context.Context
-	permit deferral.Permit
+	begin    *beginWait
+	deferral chainDeferral
 }
 
 // flush is a call of Flush that waits for the queued calls with a seq of at most upTo.
@@ -210,7 +207,7 @@ func (q *asyncQueue) putLocked(key instanceKey, call *asyncCall) *asyncChain {
 		q.revokeAllLocked()
 	}
 	if chain := q.chains[key]; chain != nil {
-		chain.permit.Revoke()
+		chain.deferral.follow()
 		chain.last.next, chain.last = call, call
 		if chain.begin != nil {
 			chain.begin.next = time.Time{} // the call may be the beginning, or follow from it

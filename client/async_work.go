@@ -46,7 +46,7 @@ func (q *asyncQueue) work(chain *asyncChain, mayBlock bool) {
 			chain = q.settle(chain, sc, nil, GivenUp(ErrClosed, true))
 		default:
 			q.outage.underWay.Add(1)
-			resp, err := q.backend.sendStep(chain.ctx, sc)
+			resp, err := q.backend.sendStep(chain.deferral.ctx, sc)
 			q.outage.underWay.Add(-1)
 			chain = q.settle(chain, sc, resp, err)
 		}
@@ -56,7 +56,7 @@ func (q *asyncQueue) work(chain *asyncChain, mayBlock bool) {
 // launch hands a call, and with it the worker, to the backend, if that can send the call without a goroutine.
 func (q *asyncQueue) launch(chain *asyncChain, sc stepCall) bool {
 	q.outage.underWay.Add(1)
-	launched := q.backend.launchStep(chain.ctx, sc, func(resp *spexv1.StepResponse, err error) {
+	launched := q.backend.launchStep(chain.deferral.ctx, sc, func(resp *spexv1.StepResponse, err error) {
 		q.outage.underWay.Add(-1)
 		if err := cmp.Or(err, rejection(resp)); err != nil || q.handler != nil && (deviates(resp) || dropped(resp)) {
 			go func() { q.work(q.settle(chain, sc, resp, err), true) }()
@@ -112,7 +112,7 @@ func (q *asyncQueue) advance(chain *asyncChain, resp *spexv1.StepResponse, faile
 	if resp != nil {
 		chain.seq = resp.GetSeq()
 	}
-	if failed != nil {
+	if failed != nil && !chain.deferral.sparesLaterCalls() {
 		chain.failed, chain.skipThrough = failed, chain.last.seq
 	}
 	q.gotThroughLocked(chain)

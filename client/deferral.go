@@ -18,6 +18,25 @@ const callFlush protowire.Number = 6
 // a backlog.
 const deferredShare = 4
 
+// chainDeferral is about the first call of an instance. The mutex of the queue guards all fields but ctx.
+type chainDeferral struct {
+	// ctx is that of the call, which may be deferred until permit is revoked.
+	ctx    context.Context
+	permit deferral.Permit
+	// A response before sparesUntil would have come before the next call, had the call not been deferred.
+	sparesUntil time.Time
+}
+
+// follow notes that another call was queued for the instance.
+func (d *chainDeferral) follow() {
+	if deferred := d.permit.Revoke(); deferred > 0 {
+		d.sparesUntil = time.Now().Add(deferred)
+	}
+}
+
+// sparesLaterCalls reports whether the later calls wait only because the call was deferred. They must not fail with it then.
+func (d *chainDeferral) sparesLaterCalls() bool { return time.Now().Before(d.sparesUntil) }
+
 // hasBacklogLocked reports whether so many calls wait that none may be deferred.
 func (q *asyncQueue) hasBacklogLocked() bool {
 	return q.left > min(q.opts.Buffer, q.opts.Workers)/deferredShare
@@ -26,9 +45,9 @@ func (q *asyncQueue) hasBacklogLocked() bool {
 // permitLocked lets the first call of an instance be deferred, unless something waits for it. A call behind it does: that
 // call must reach the leader before the steps that other programs take afterwards.
 func (q *asyncQueue) permitLocked(chain *asyncChain) {
-	chain.ctx = q.ctx
+	chain.deferral = chainDeferral{ctx: q.ctx}
 	if chain.first.next == nil && len(q.flushes) == 0 && !q.hasBacklogLocked() {
-		chain.ctx = chain.permit.Grant(q.ctx)
+		chain.deferral.ctx = chain.deferral.permit.Grant(q.ctx)
 		q.permitted = true
 	}
 }
@@ -40,7 +59,7 @@ func (q *asyncQueue) revokeAllLocked() {
 	}
 	q.permitted = false
 	for _, chain := range q.chains {
-		chain.permit.Revoke()
+		chain.deferral.permit.Revoke()
 	}
 }
 
@@ -50,7 +69,7 @@ func (l *callLink) permitOf(f *flight, limit time.Duration) context.Context {
 	if !hasTime || !l.defers.Load() {
 		return nil
 	}
-	return deferral.Granted(f.ctx)
+	return deferral.Use(f.ctx)
 }
 
 // flush has the steps of a call stored at once, if it still waits.

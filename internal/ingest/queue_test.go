@@ -20,17 +20,17 @@ func TestBatchesAreDeferrableWhileNothingWaits(t *testing.T) {
 		q.add(one, &source.Record{})
 		q.hasRoom()
 		underWay := q.batchContext(t.Context())
-		if deferral.Granted(underWay) == nil {
+		if deferral.Use(underWay) == nil {
 			t.Fatal("a single step is not deferrable")
 		}
 		wait(q)
-		if deferral.Granted(underWay) != nil || deferral.Granted(q.batchContext(t.Context())) != nil {
+		if deferral.Use(underWay) != nil || deferral.Use(q.batchContext(t.Context())) != nil {
 			t.Errorf("%s waits for deferrable batches", name)
 		}
 		for lane := range lanes {
 			q.finish(lane, len(q.lanes[lane]))
 		}
-		if deferral.Granted(q.batchContext(t.Context())) == nil {
+		if deferral.Use(q.batchContext(t.Context())) == nil {
 			t.Errorf("after %s, nothing is deferrable any more", name)
 		}
 	}

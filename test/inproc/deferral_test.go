@@ -149,3 +149,20 @@ func TestWhichBatchesAreDeferred(t *testing.T) {
 		want(false, "beside a learned model", marked, 3, now)
 	})
 }
+
+func TestADeferredFailureCostsNoStepThatComesLater(t *testing.T) {
+	inDepot(t, 3, 0, func(d depot) {
+		ctx := d.Context()
+		mustInit(d.T, d.cl, "parcel", "p")
+		cl := d.service(client.Options{})
+		d.must(cl.InitAsync(ctx, "parcel", "p"))
+		time.Sleep(soon)
+		before := cl.AsyncStats()
+		d.must(cl.TransitionAsync(ctx, "p", "pack", ""))
+		d.must(cl.Flush(ctx))
+		after := cl.AsyncStats()
+		if before.Waiting != 1 || after.Failed != 1 || after.Stored != before.Stored+1 {
+			d.Errorf("before the step: %+v, after it: %+v", before, after)
+		}
+	})
+}

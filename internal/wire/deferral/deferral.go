@@ -6,6 +6,7 @@ package deferral
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,34 +21,47 @@ const (
 )
 
 // Permit allows calls to be deferred until it is revoked. The zero value is ready. It is not safe for concurrent use.
-type Permit struct {
+type Permit struct{ grant *grant }
+
+// grant is a permit up to its next revocation.
+type grant struct {
 	valid  context.Context
 	revoke context.CancelFunc
+	// used is when a call was last sent under it, or nil.
+	used atomic.Pointer[time.Time]
 }
 
-type permitKey struct{}
+type grantKey struct{}
 
 // Grant returns a context whose calls may be deferred until the next Revoke.
 func (p *Permit) Grant(ctx context.Context) context.Context {
-	if p.valid == nil {
-		p.valid, p.revoke = context.WithCancel(context.Background())
+	if p.grant == nil {
+		p.grant = &grant{}
+		p.grant.valid, p.grant.revoke = context.WithCancel(context.Background())
 	}
-	return context.WithValue(ctx, permitKey{}, p.valid)
+	return context.WithValue(ctx, grantKey{}, p.grant)
 }
 
-// Revoke ends all grants so far. It does not block.
-func (p *Permit) Revoke() {
-	if p.valid != nil {
-		p.revoke()
-		*p = Permit{}
+// Revoke ends all grants so far, and returns for how long their last call may have been deferred. It does not block.
+func (p *Permit) Revoke() (deferred time.Duration) {
+	if p.grant == nil {
+		return 0
 	}
+	if used := p.grant.used.Load(); used != nil {
+		deferred = min(time.Since(*used), Tick)
+	}
+	p.grant.revoke()
+	p.grant = nil
+	return deferred
 }
 
-// Granted returns a context that ends when the permit of a call is revoked, or nil if the call has no valid permit.
-func Granted(ctx context.Context) context.Context {
-	valid, ok := ctx.Value(permitKey{}).(context.Context)
-	if !ok || valid.Err() != nil {
+// Use is for a call that is about to be sent. It returns a context that ends when the call's permit is revoked, or nil if the call has no
+// valid permit.
+func Use(ctx context.Context) context.Context {
+	g, ok := ctx.Value(grantKey{}).(*grant)
+	if !ok || g.valid.Err() != nil {
 		return nil
 	}
-	return valid
+	g.used.Store(new(time.Now()))
+	return g.valid
 }
