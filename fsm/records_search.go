@@ -102,6 +102,7 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	s.records.changedOrder.sortIfDue(s.records.changed, s.mu.RLocker())
 	stored, err := s.searchStore(&q)
 	if err != nil {
 		s.fail(err)
@@ -117,12 +118,29 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 			found.add(h)
 		}
 	}
-	for _, c := range s.records.changed {
+	offer := func(c *cached) (inReach bool) {
 		in := &c.summary
 		h := hit{q.rankOf(c.key.ID, in.at, in.createdAt), c}
-		if in.live && q.takes(h.rank, in.at, in.createdAt) && (!stored.more || h.compare(stored.through) <= 0) && found.wants(h) && s.selects(&q, &in.classKey) {
+		if stored.more && h.compare(stored.through) > 0 || !found.wants(h) {
+			return false
+		}
+		if in.live && q.takes(h.rank, in.at, in.createdAt) && s.selects(&q, &in.classKey) {
 			found.add(h)
 		}
+		return true
+	}
+	var sorted []*cached
+	unsorted := s.records.changed
+	if q.order == byID {
+		sorted, unsorted = s.records.changedOrder.split(s.records.changed, Key{q.namespace, q.after.id})
+	}
+	for _, c := range sorted {
+		if c.key.Namespace != q.namespace || !offer(c) {
+			break
+		}
+	}
+	for _, c := range unsorted {
+		offer(c)
 	}
 	hits := found.sorted()
 	cut := len(hits) > q.limit
