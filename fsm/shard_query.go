@@ -1,6 +1,10 @@
 package fsm
 
-import "time"
+import (
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/sieve"
+)
 
 // Candidate is an instance for which the caller evaluates an expression.
 type Candidate struct {
@@ -24,6 +28,8 @@ type Only struct {
 	Until time.Time
 	// Unfinished stands for the instances for which Candidate.Terminal is false.
 	Unfinished bool
+	// Sieve is for package query. The instances that fail its tests count against the limit, and are noted in it instead of returned.
+	Sieve *sieve.Sieve
 }
 
 // Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
@@ -66,6 +72,10 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 	last, more = s.find(q, func(hits []hit) {
 		for _, h := range hits {
+			if by := q.only.Sieve; by != nil && h.failsAny(by.Tests) {
+				by.RuledOut = append(by.RuledOut, sieve.Place{At: h.at, ID: h.id})
+				continue
+			}
 			if r := s.records.recordOf(h.cached); r != nil {
 				list = append(list, s.candidate(r))
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/celduration"
+	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
 // Limits of an expression.
@@ -144,6 +145,7 @@ type Expression struct {
 	source  string
 	program cel.Program
 	needs   needs
+	tests   []sieve.Test
 	// newest is the name with the highest feature level, if the expression has one of levels.
 	newest string
 }
@@ -200,7 +202,7 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), newest: newestName(native.Expr())}, nil
+	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), tests: metaTests(native.Expr()), newest: newestName(native.Expr())}, nil
 }
 
 func newestName(tree celast.Expr) (name string) {

@@ -3,12 +3,14 @@ package query
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
 // order is the order of a list.
@@ -29,6 +31,13 @@ func (o order) placeOf(v *fsm.InstanceView) fsm.Place {
 		return fsm.Place{At: v.CreatedAt, ID: v.Key.ID}
 	}
 	return fsm.Place{ID: v.Key.ID}
+}
+
+func (o order) placeOfRuledOut(p sieve.Place) fsm.Place {
+	if o == byID {
+		return fsm.Place{ID: p.ID}
+	}
+	return fsm.Place{At: time.Unix(0, p.At), ID: p.ID}
 }
 
 func (o order) sort(list []fsm.Candidate) {
@@ -56,6 +65,8 @@ type finder struct {
 	now     time.Time
 	// needs has the demands of the fields and of the expression together.
 	needs needs
+	// sieve has the instances that the last read has ruled out by their metadata.
+	sieve sieve.Sieve
 }
 
 func (s *Selection) finder(m *fsm.Shard, now time.Time, o order) *finder {
@@ -94,7 +105,7 @@ func (f *finder) only() fsm.Only {
 	if old := f.now.Add(-n.minAge); n.minAge > 0 && (until.IsZero() || old.Before(until)) {
 		until = old
 	}
-	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Findings: n.findings, Unfinished: n.unfinished, Until: storable(until)}
+	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Findings: n.findings, Unfinished: n.unfinished, Until: storable(until), Sieve: &f.sieve}
 	if only.Created = f.order == byCreation || f.order == byID && from.IsZero() && !n.createdFrom.IsZero(); only.Created {
 		from = n.createdFrom
 	}
@@ -150,6 +161,42 @@ func (f *finder) mayBe(id string) bool {
 
 func (f *finder) otherID(c fsm.Candidate) bool { return !f.mayBe(c.Key.ID) }
 
+// sifted lets a source that reads the machine rule out instances by their metadata.
+func (f *finder) sifted(read source) source {
+	if f.Where == nil || f.Stuck > 0 { // withWaiting must see all instances, or it would add some a second time
+		return read
+	}
+	f.sieve.Tests = f.Where.tests
+	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
+		f.sieve.RuledOut = f.sieve.RuledOut[:0]
+		list, last, more := read(after, want)
+		f.sieve.RuledOut = slices.DeleteFunc(f.sieve.RuledOut, func(p sieve.Place) bool { return !f.mayBe(p.ID) })
+		return list, last, more
+	}
+}
+
+// withRuledOut yields all instances of the last read in their order: its candidates, and nil for each that was ruled out.
+func (f *finder) withRuledOut(list []fsm.Candidate) iter.Seq2[fsm.Place, *fsm.Candidate] {
+	return func(yield func(fsm.Place, *fsm.Candidate) bool) {
+		for out := f.sieve.RuledOut; len(list)+len(out) > 0; {
+			var at fsm.Place
+			var c *fsm.Candidate
+			if len(out) > 0 {
+				at = f.order.placeOfRuledOut(out[0])
+			}
+			if len(out) == 0 || len(list) > 0 && ComparePlaces(f.order.placeOf(list[0].InstanceView), at) < 0 {
+				c, list = &list[0], list[1:]
+				at = f.order.placeOf(c.InstanceView)
+			} else {
+				out = out[1:]
+			}
+			if !yield(at, c) {
+				return
+			}
+		}
+	}
+}
+
 // withWaiting adds to a source the instances that are stuck only by a held step. No index by age has them.
 func (f *finder) withWaiting(read source) source {
 	if f.Stuck <= 0 {
@@ -201,18 +248,22 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 		// Where an index has narrowed a filter, nearly all candidates match. So the reads begin small.
 		want := min(chunk, max(limit-len(page.Matched), looked))
 		list, last, more := read(page.place(), want)
-		for _, c := range list {
+		for at, c := range f.withRuledOut(list) {
 			if looked > 0 && ended() {
 				page.More = true
 				return page, nil
 			}
 			looked++
-			ok, used, err := f.matches(c, f.now, &page)
+			page.reach(at)
+			if c == nil {
+				page.Examined++
+				continue
+			}
+			ok, used, err := f.matches(*c, f.now, &page)
 			if err != nil {
 				return Page{}, fmt.Errorf("%w (at the instance %q)", err, c.Key.ID)
 			}
 			cost += used
-			page.reach(f.order.placeOf(c.InstanceView))
 			if ok {
 				page.Matched = append(page.Matched, c.InstanceView)
 				bytes += MetaBytes(c.Meta)
@@ -221,7 +272,7 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 		if page.More = more; !more {
 			return page, nil
 		}
-		if page.reach(last); len(list) < want {
+		if page.reach(last); len(list)+len(f.sieve.RuledOut) < want {
 			looked += shortRead
 		}
 		if ended() {

@@ -23,7 +23,7 @@ func (s *Selection) Latest(m *fsm.Shard, now time.Time, created bool, after fsm.
 	}
 	read, few := f.fewByPrefix(stop)
 	if !few {
-		read = f.latest
+		read = f.sifted(f.latest)
 	}
 	return f.checked(f.fill(f.withWaiting(read), after, limit, stop))
 }

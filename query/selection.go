@@ -85,7 +85,7 @@ func (s *Selection) Examine(m *fsm.Shard, now time.Time, after string, limit int
 	f := s.finder(m, now, byID)
 	read, few := f.fewByTime()
 	if !few {
-		read = f.search
+		read = f.sifted(f.search)
 	}
 	page, err := f.fill(f.withWaiting(read), fsm.Place{ID: after}, limit, stop)
 	if err == nil && s.Uninitialised && s.Stuck > 0 && s.Where == nil && s.Spec == "" && s.State == "" && s.Prefix == "" && s.Specs == nil {
