@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// members is how many servers a cluster has.
+	// members is how many servers a cluster has, unless its system says otherwise.
 	members = 3
 	// startPatience is how long a cluster may take until it serves.
 	startPatience = 60 * time.Second
@@ -42,6 +42,8 @@ type system struct {
 	profiles string
 	// underWay is how many orders the loads with orders keep under way.
 	underWay int
+	// nodes, unless it is 0, takes the place of members.
+	nodes int
 }
 
 // clientFor returns the spex that sends a load. Another build is measured with its own Go client, if its
@@ -84,7 +86,7 @@ func (s *system) newCluster(dir string, servers int) (*cluster, error) {
 // start starts a cluster with its data in a new directory, and waits until it serves. The caller calls
 // stop, also after an error.
 func (s *system) start(ctx context.Context, dir string, secure bool) (*cluster, error) {
-	c, err := s.newCluster(dir, members)
+	c, err := s.newCluster(dir, cmp.Or(s.nodes, members))
 	if c.secure = secure; err != nil {
 		return c, err
 	}
@@ -97,7 +99,7 @@ func (s *system) start(ctx context.Context, dir string, secure bool) (*cluster, 
 	if s.isEtcd {
 		arguments, createUser = c.etcdArguments, c.createEtcdUser
 	}
-	for i := range members {
+	for i := range c.ports.client {
 		if err := c.startServer(ctx, i, arguments(i)); err != nil {
 			return c, err
 		}

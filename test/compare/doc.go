@@ -13,6 +13,12 @@
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty
 // directories, takes its loads, and is killed. The client is 'spex bench' for both systems.
 //
+// Four rows have a fixed amount of work, which this build's Go client sends. They also count log entries and syncs, and
+// BenchmarkBudgets limits their counts:
+//
+//	go run ./test/compare --rows paced-async,paced-sync --duration 20s
+//	go run ./test/compare --etcd "" --rows paced-async,interleaved,whole-orders --duration 20s --nodes 12
+//
 // With --orders it measures single servers that hold many orders instead:
 //
 //	go run ./test/compare --orders 1000000,10000000 --turns 3 --beside OLDER-SPEX --keep /tmp/orders

@@ -37,6 +37,7 @@ type options struct {
 	growth      bool
 	shop        int
 	underWay    int
+	nodes       int
 	together    bool
 	headline    bool
 }
@@ -61,6 +62,7 @@ func main() {
 	flag.BoolVar(&o.growth, "growth", false, "measure idle shards, splits and a cluster that grows; then --rows takes "+strings.Join(growthRows, ",")+", and --orders the sizes that split")
 	flag.IntVar(&o.shop, "shop", 0, "measure how spex ingest adopts this `number` of orders with their child rows, and follows keys")
 	flag.IntVar(&o.underWay, "under-way", 30_000, "the `number` of orders that the rows with orders keep under way")
+	flag.IntVar(&o.nodes, "nodes", members, "the `number` of Spex servers that take the loads, by default with two shards each; etcd keeps three")
 	flag.BoolVar(&o.together, "together", false, "load this build and --beside at the same time, which compares their processor time more exactly")
 	flag.BoolVar(&o.headline, "headline", false, "measure the rows of the summary, and then the memory of a server with ten million orders")
 	flag.Parse()
@@ -75,8 +77,8 @@ func main() {
 // compare measures everything and prints the table. When a system fails in one turn, compare goes on with
 // the next system, and returns an error at the end.
 func compare(ctx context.Context, o options) (err error) {
-	if flag.NArg() > 0 || o.turns < 1 || o.duration <= 0 {
-		return errors.New("compare takes flags only, and --turns and --duration above zero")
+	if flag.NArg() > 0 || min(o.turns, o.nodes) < 1 || o.duration <= 0 {
+		return errors.New("compare takes flags only, and --turns, --nodes and --duration above zero")
 	}
 	dir, err := os.MkdirTemp(o.dir, "spex-compare-")
 	if err != nil {
@@ -159,8 +161,8 @@ func compareLoads(ctx context.Context, o options) error {
 	if len(found) == 0 {
 		return errors.New("nothing was measured")
 	}
-	fmt.Printf("Median (lowest to highest) of %d turns of %s, %s orders under way, %d cores, %s. Ratios are taken within each turn.\n\n",
-		o.turns, o.duration, thousands(float64(o.underWay)), runtime.NumCPU(), runtime.Version())
+	fmt.Printf("Median (lowest to highest) of %d turns of %s, %d Spex servers, %s orders under way, %d cores, %s. Ratios are taken within each turn.\n\n",
+		o.turns, o.duration, o.nodes, thousands(float64(o.underWay)), runtime.NumCPU(), runtime.Version())
 	fmt.Println(found.tables(rows, systems))
 	if failed > 0 {
 		return fmt.Errorf("%d of %d measurements failed, see above", failed, o.turns*len(systems))
@@ -178,9 +180,9 @@ func prepare(ctx context.Context, o options) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	systems := []*system{{name: "Spex", binary: binary, client: binary, ingests: true, flags: strings.Fields(o.flags), profiles: o.profiles, underWay: o.underWay}}
+	systems := []*system{{name: "Spex", binary: binary, client: binary, ingests: true, flags: strings.Fields(o.flags), profiles: o.profiles, underWay: o.underWay, nodes: o.nodes}}
 	if o.beside != "" || o.besideFlags != "" {
-		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles, underWay: o.underWay}
+		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles, underWay: o.underWay, nodes: o.nodes}
 		if strings.EqualFold(other.name, systems[0].name) {
 			other.name = "beside"
 		}

@@ -29,9 +29,10 @@ const (
 // measure takes one turn of a system: the rows of each kind of cluster on a new one.
 func measure(ctx context.Context, s *system, rows []row, o options, turn int, found results) error {
 	var errs []error
-	for _, kind := range []clusterKind{usual, withTLS, forOrders} {
+	for _, kind := range []clusterKind{usual, withTLS, forOrders, forCounts} {
 		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-			return r.kind != kind || r.ingest != nil && !s.ingests
+			unable := r.ingest != nil && !s.ingests || r.spexOnly && s.isEtcd
+			return r.kind != kind || unable
 		})
 		if len(rows) == 0 {
 			continue
@@ -64,12 +65,18 @@ func (c *cluster) measure(ctx context.Context, rows []row, duration time.Duratio
 func (c *cluster) measureRow(ctx context.Context, r row, duration time.Duration, turn int, plainRate float64) (f figures, err error) {
 	if r.name == idle {
 		f.idle, err = c.idle(ctx, max(duration, leastIdle))
+		f.idle /= float64(len(c.servers))
 		return f, err
 	}
 	saved := c.profile(ctx, fmt.Sprintf("%s.%s.turn%d", c.name, r.name, turn+1), duration)
-	if r.ingest == nil {
+	switch {
+	case r.counted != nil:
+		ctx, closeClients := context.WithTimeout(ctx, duration+10*startPatience)
+		defer closeClients()
+		f, err = r.counted(ctx, c, duration)
+	case r.ingest == nil:
 		f, err = c.load(ctx, r, duration)
-	} else {
+	default:
 		f, err = r.ingest(ctx, c, max(int(plainRate*duration.Seconds()), ingestInstances))
 	}
 	return f, errors.Join(err, saved())
@@ -123,8 +130,8 @@ func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figu
 	if b.Errors > 0 {
 		logf("  %d requests failed", b.Errors)
 	}
-	if b.Servers != members {
-		return figures{}, fmt.Errorf("only %d of %d servers run", b.Servers, members)
+	if b.Servers != len(c.servers) {
+		return figures{}, fmt.Errorf("only %d of %d servers run", b.Servers, len(c.servers))
 	}
 	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, servers: b.ServerMicros, client: b.ClientMicros, bytes: b.ServerBytes}, nil
 }

@@ -25,6 +25,8 @@ const (
 	withTLS
 	// forOrders lacks the long instances that the other loads leave in the caches.
 	forOrders
+	// forCounts has no work left over from the heavy loads.
+	forCounts
 )
 
 // row is one load.
@@ -42,7 +44,10 @@ type row struct {
 	inOrder string
 	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took, if there is one.
 	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
-	kind   clusterKind
+	// counted sends the load in the place of 'spex bench'.
+	counted  countedLoad
+	spexOnly bool
+	kind     clusterKind
 	// summary has the row's figures for the first table.
 	summary []column
 }
@@ -74,6 +79,10 @@ func allRows() []row {
 		{name: "orders-ingest", kind: forOrders, title: "orders, spex ingest of JSON Lines", ingest: ingestOrders, summary: cost},
 		{name: "orders-timed", kind: forOrders, title: "orders in batches, with event times", flags: orders, spexFlags: "--event-times", needs: "--event-times"},
 		{name: "orders-late", kind: forOrders, title: "orders in batches, one step in ten late", flags: orders, spexFlags: "--event-times --late 10", needs: "--event-times", inOrder: "orders-timed"},
+		{name: "paced-async", kind: forCounts, title: "orders, 400 asynchronous calls a second", counted: pacedAsync},
+		{name: "paced-sync", kind: forCounts, title: "orders, 400 synchronous calls a second", counted: pacedCalls},
+		{name: "interleaved", kind: forCounts, title: "one batch at a time, steps of 480 orders", counted: inBatches(batchSteps), spexOnly: true},
+		{name: "whole-orders", kind: forCounts, title: "one batch at a time, 60 whole orders", counted: inBatches(1), spexOnly: true},
 	}
 }
 

@@ -17,8 +17,13 @@ type figures struct {
 	servers, client float64
 	// bytes is what all servers together allocate for a step, 0 if unknown.
 	bytes float64
-	// idle is how many cores all servers use together without a load.
+	// idle is how many cores a server uses without a load.
 	idle float64
+	// The rest is known only for a countedLoad. entries and syncs are those of the logs for a step, and busiest is the processor
+	// time of the busiest server over the mean.
+	entries, syncs, busiest float64
+	// queued is the mean time in milliseconds until an asynchronous call is answered. The quantiles say how long it held up its caller.
+	queued float64
 }
 
 // String writes the figures for the log. On a quiet machine the heavy loads get nearly all cores.
@@ -44,7 +49,11 @@ var (
 	serverTime  = column{"servers' processor time a step, µs", func(f figures) float64 { return f.servers }, threeDigits}
 	clientTime  = column{"client's, µs", func(f figures) float64 { return f.client }, threeDigits}
 	serverBytes = column{"servers allocate a step, kB", func(f figures) float64 { return f.bytes / 1000 }, threeDigits}
-	idleShare   = column{"% of a core, each server", func(f figures) float64 { return 100 * f.idle / members }, threeDigits}
+	idleShare   = column{"% of a core, each server", func(f figures) float64 { return 100 * f.idle }, threeDigits}
+	logEntries  = column{"log entries a step", func(f figures) float64 { return f.entries }, threeDecimals}
+	logSyncs    = column{"syncs a step", func(f figures) float64 { return f.syncs }, threeDecimals}
+	busiest     = column{"busiest server / mean", func(f figures) float64 { return f.busiest }, threeDigits}
+	queued      = column{"mean time in the client's queue, ms", func(f figures) float64 { return f.queued }, threeDigits}
 )
 
 // threeDigits writes a number with as many decimals as fit into three digits.
@@ -57,6 +66,8 @@ func threeDigits(v float64) string {
 	}
 	return thousands(v)
 }
+
+func threeDecimals(v float64) string { return fmt.Sprintf("%.3f", v) }
 
 // thousands writes a number without decimals, and with commas.
 func thousands(v float64) string {
@@ -122,7 +133,10 @@ func (r results) ratio(a, b cell, col column) string {
 // tables writes the results in Markdown. Ratios are what the first system has, divided by what another has.
 func (r results) tables(rows []row, systems []*system) string {
 	var out []string
-	for _, lines := range [][][]string{r.summary(rows, systems), r.details(rows, systems), r.withoutLoad(systems)} {
+	counted := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.counted == nil })
+	times := r.details(rows, systems, rate, p50, p99, serverTime, clientTime, serverBytes)
+	counts := r.details(counted, systems, logEntries, logSyncs, busiest, queued)
+	for _, lines := range [][][]string{r.summary(rows, systems), times, counts, r.withoutLoad(systems)} {
 		if len(lines) > 1 {
 			out = append(out, markdown(lines))
 		}
@@ -150,9 +164,13 @@ func (r results) summary(rows []row, systems []*system) [][]string {
 	return lines
 }
 
-func (r results) details(rows []row, systems []*system) (lines [][]string) {
+func (r results) details(rows []row, systems []*system, columns ...column) (lines [][]string) {
 	add := func(title, system string, text func(column) string) {
-		lines = append(lines, []string{title, system, text(rate), text(p50), text(p99), text(serverTime), text(clientTime), text(serverBytes)})
+		line := []string{title, system}
+		for _, col := range columns {
+			line = append(line, text(col))
+		}
+		lines = append(lines, line)
 	}
 	add("load", "", func(col column) string { return col.title })
 	for _, row := range rows {

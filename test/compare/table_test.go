@@ -18,8 +18,8 @@ func TestTable(t *testing.T) {
 		// The second turn has failed, so that of Spex is in no ratio.
 		{"256", "etcd 3"}:  {0: {rate: 900, p50: 4, servers: 100}, 2: {rate: 1000, p50: 8, servers: 40}},
 		{"64", "beside"}:   {0: {rate: 1_234_567, p50: 1.256, p99: 2, servers: 31.6, client: 300}},
-		{"idle", "Spex"}:   {0: {idle: 0.6}},
-		{"idle", "etcd 3"}: {0: {idle: 0.03}, 1: {idle: 0.06}},
+		{"idle", "Spex"}:   {0: {idle: 0.2}},
+		{"idle", "etcd 3"}: {0: {idle: 0.01}, 1: {idle: 0.02}},
 	}
 	const want = `| load | figure | Spex | Spex / beside | Spex / etcd 3 |
 |---|---|---|---|---|
