@@ -27,6 +27,7 @@ jobs:
           - full-outbox
           - full-race
           - full-race-slow
+          - budgets
           - fuzz
           - kubernetes
           - vulnerabilities
