@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -32,6 +33,7 @@ const (
 	staysBusy     = "busy"
 	staysDeleted  = "deleted"
 	staysLevel    = "feature_level"
+	staysRuledOut = "not_selected"
 )
 
 // Move is what a migration does with an instance.
@@ -51,6 +53,11 @@ type Move struct {
 // moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
 // call, empty at the end.
 func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
+	return s.PlanSiftedMigration(to, first, after, nil)
+}
+
+// PlanSiftedMigration is like PlanMigration, for Spex's own use. An instance that fails a test stays, and is not unpacked.
+func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
 	var stopped bool
 	last, more := s.find(search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}, func(hits []hit) {
@@ -64,7 +71,9 @@ func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Mo
 				return
 			}
 			m := Move{ID: h.id, From: h.summary.spec.Version}
-			if m.From < first {
+			if m.From != to.Version && h.failsAny(tests) {
+				m.Stays = staysRuledOut
+			} else if m.From < first {
 				m.Stays = staysDeleted
 			} else if m.From != to.Version {
 				rec := s.records.recordOf(h.cached)

@@ -28,7 +28,7 @@ type Only struct {
 	Until time.Time
 	// Unfinished stands for the instances for which Candidate.Terminal is false.
 	Unfinished bool
-	// Sieve is for package query. The instances that fail its tests count against the limit, and are noted in it instead of returned.
+	// Sieve is for Spex's own use. The instances that fail its tests count against the limit, and are noted in it instead of returned.
 	Sieve *sieve.Sieve
 }
 

@@ -221,6 +221,9 @@ func newestName(tree celast.Expr) (name string) {
 // Level returns the feature level from which all nodes can evaluate the expression, and a name that needs it. The level is 0 if any will do.
 func (e *Expression) Level() (level uint32, name string) { return levels[e.newest], e.newest }
 
+// MetaTests is for Spex's own use. The expression is false for an instance that fails one of the tests. The caller must not change them.
+func (e *Expression) MetaTests() []sieve.Test { return e.tests }
+
 // position returns where a part of the expression begins, counted from 1.
 func position(tree *celast.AST, id int64) (line, column int) {
 	at := tree.SourceInfo().GetStartLocation(id)

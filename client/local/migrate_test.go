@@ -3,6 +3,7 @@ package local
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,4 +48,30 @@ func TestRetentionReachesFinishedInstances(t *testing.T) {
 			t.Errorf("all: %v, and %d are left", got, left())
 		}
 	})
+}
+
+// TestAMigrationByMetadataCountsLikeAnyOther compares with the same conditions in a form that is evaluated for each instance.
+func TestAMigrationByMetadataCountsLikeAnyOther(t *testing.T) {
+	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
+	migrate := func(form string) (results string) {
+		ctx := t.Context()
+		m := must(Open(ctx, Options{}))(t)
+		defer closed(t, m)
+		must(m.ApplyYAML(ctx, "parcel.yaml", []byte(parcel)))(t)
+		metas := []map[string]string{{"to": "a"}, {"to": "b"}, nil}
+		for i := range 450 {
+			must(m.Init(ctx, "parcel", fmt.Sprint(i), client.WithMeta(metas[i%3])))(t)
+			if i%5 == 0 {
+				must(m.Transition(ctx, fmt.Sprint(i), "deliver", ""))(t)
+			}
+		}
+		must(m.ApplyYAML(ctx, "parcel.yaml", []byte(parcel+"history_limit: 50\n")))(t)
+		for _, where := range []string{`meta.to == "a" && id < "3"`, `has(meta.from)`, `has(meta.to) && meta.to == "b"`} {
+			results += fmt.Sprintln(must(m.(client.Migrator).MigrateMatching(ctx, "parcel", fmt.Sprintf(form, where)))(t))
+		}
+		return results
+	}
+	if got, want := migrate("%s"), migrate("%s || seq < 0"); got != want || strings.Count(got, "moved:") != 2 {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
 }

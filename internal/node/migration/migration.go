@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -61,25 +62,36 @@ type Planner struct {
 
 // Plan returns the page after an identifier. If where is not empty, only the instances move for which it is true.
 func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err error) {
+	var e *query.Expression
+	var tests []sieve.Test
+	if where != "" {
+		if e, err = p.Queries.Compile(where); err != nil {
+			return nil, query.Refusal(err)
+		}
+		tests = e.MetaTests()
+	}
 	page = &Page{to: to}
-	page.plan, page.Command, page.next, err = p.Shard.PlanMigration(to, p.Catalog.FirstVersion(to), after)
+	page.plan, page.Command, page.next, err = p.Shard.PlanSiftedMigration(to, p.Catalog.FirstVersion(to), after, tests)
 	if until := p.Catalog.Horizon().Of(to); page.Command != nil && until != math.MaxInt64 {
 		page.Command.GetMigrateInstances().Until = until
 	}
 	if err != nil || where == "" {
 		return page, err
 	}
-	e, err := p.Queries.Compile(where)
-	if err == nil && len(page.plan) > 0 {
+	if slices.ContainsFunc(page.plan, page.undecided) {
 		err = p.narrow(page, e, after)
 	}
 	return page, query.Refusal(err)
 }
 
+// undecided reports whether the expression has yet to be evaluated for an instance of the page.
+func (p *Page) undecided(m fsm.Move) bool { return m.From != p.to.Version && m.Stays != NotSelected }
+
 // narrow has the instances of a page stay that an expression does not select. It reads them again, so that the shard is not locked
 // during evaluations, and ends the page early if these cost too much.
 func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
-	list, last, more := p.Shard.Scan(page.to.Namespace, page.to.Name, "", after, len(page.plan))
+	only := fsm.Only{Sieve: &sieve.Sieve{Tests: e.MetaTests()}}
+	list, last, more := p.Shard.Search(page.to.Namespace, page.to.Name, "", after, only, len(page.plan))
 	if err := p.Shard.Err(); err != nil {
 		return err
 	}
@@ -99,11 +111,11 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 			page.next = last
 			break
 		}
-		c, exists := found[m.ID]
-		if !exists {
-			continue
-		}
-		if m.From != page.to.Version {
+		if page.undecided(m) {
+			c, exists := found[m.ID]
+			if !exists {
+				continue
+			}
 			matches, cost, err := e.Match(query.InstanceOf(c, p.Now))
 			switch spent += cost; {
 			case errors.Is(err, query.ErrCost):
