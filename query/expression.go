@@ -145,7 +145,7 @@ type Expression struct {
 	source  string
 	program cel.Program
 	needs   needs
-	tests   []sieve.Test
+	tests   *[]sieve.Test // a pointer keeps the type comparable
 	// newest is the name with the highest feature level, if the expression has one of levels.
 	newest string
 }
@@ -202,7 +202,7 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), tests: metaTests(native.Expr()), newest: newestName(native.Expr())}, nil
+	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), tests: new(metaTests(native.Expr())), newest: newestName(native.Expr())}, nil
 }
 
 func newestName(tree celast.Expr) (name string) {
@@ -222,7 +222,7 @@ func newestName(tree celast.Expr) (name string) {
 func (e *Expression) Level() (level uint32, name string) { return levels[e.newest], e.newest }
 
 // MetaTests is for Spex's own use. The expression is false for an instance that fails one of the tests. The caller must not change them.
-func (e *Expression) MetaTests() []sieve.Test { return e.tests }
+func (e *Expression) MetaTests() []sieve.Test { return *e.tests }
 
 // position returns where a part of the expression begins, counted from 1.
 func position(tree *celast.AST, id int64) (line, column int) {

@@ -166,7 +166,7 @@ func (f *finder) sifted(read source) source {
 	if f.Where == nil || f.Stuck > 0 { // withWaiting must see all instances, or it would add some a second time
 		return read
 	}
-	f.sieve.Tests = f.Where.tests
+	f.sieve.Tests = f.Where.MetaTests()
 	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
 		f.sieve.RuledOut = f.sieve.RuledOut[:0]
 		list, last, more := read(after, want)

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
 // transcript writes down all that a caller sees of the pages of a selection.
@@ -70,7 +71,7 @@ func TestTheSieveChangesNoPage(t *testing.T) {
 			s.Stuck = rapid.SampledFrom([]time.Duration{0, 0, 0, time.Second}).Draw(t, "stuck")
 			plain := s
 			plain.Where = new(*where)
-			plain.Where.tests = nil
+			plain.Where.tests = new([]sieve.Test)
 			size := rapid.IntRange(1, 8).Draw(t, "page size")
 			for _, o := range []order{byID, byUpdate, byCreation} {
 				if got, want := m.transcript(s, o, size), m.transcript(plain, o, size); got != want {
