@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spexio/spex/client/internal/spool"
@@ -47,6 +48,8 @@ type asyncQueue struct {
 	refused *refusedFile  // nil without a directory
 	dropped *droppedCalls // nil for an engine in this process
 	outage  outage
+	// behindDeferred counts the calls with caughtUp.
+	behindDeferred atomic.Int64
 
 	mu     sync.Mutex // guards the fields below
 	closed bool
@@ -86,6 +89,8 @@ type asyncCall struct {
 	next *asyncCall
 	// begins is set if the call is the beginning of its instance, and outside once it takes no room in the buffer.
 	begins, outside bool
+	// caughtUp is nil unless the call was queued behind a deferred one. It is closed when the call has ended.
+	caughtUp chan struct{}
 }
 
 // asyncChain has the calls of one instance without an answer, in order. The mutex of the queue guards last; all
@@ -104,6 +109,8 @@ type asyncChain struct {
 	// begin is nil unless the cluster has said that the instance has not begun. The mutex of the queue guards it.
 	begin    *beginWait
 	deferral chainDeferral
+	// caughtUp is that of the last call that has one. The mutex of the queue guards it.
+	caughtUp chan struct{}
 }
 
 // flush is a call of Flush that waits for the queued calls with a seq of at most upTo.
@@ -207,7 +214,7 @@ func (q *asyncQueue) putLocked(key instanceKey, call *asyncCall) *asyncChain {
 		q.revokeAllLocked()
 	}
 	if chain := q.chains[key]; chain != nil {
-		chain.deferral.follow()
+		q.followLocked(chain, call)
 		chain.last.next, chain.last = call, call
 		if chain.begin != nil {
 			chain.begin.next = time.Time{} // the call may be the beginning, or follow from it
@@ -229,6 +236,10 @@ func (q *asyncQueue) doneLocked(call *asyncCall, stored bool) {
 		q.count.Stored++
 	} else {
 		q.count.Failed++
+	}
+	if call.caughtUp != nil {
+		close(call.caughtUp)
+		q.behindDeferred.Add(-1)
 	}
 	switch {
 	case call.entry != nil:

@@ -27,10 +27,37 @@ type chainDeferral struct {
 	sparesUntil time.Time
 }
 
-// follow notes that another call was queued for the instance.
-func (d *chainDeferral) follow() {
-	if deferred := d.permit.Revoke(); deferred > 0 {
-		d.sparesUntil = time.Now().Add(deferred)
+// followLocked notes that a call was queued behind others of its instance.
+func (q *asyncQueue) followLocked(chain *asyncChain, call *asyncCall) {
+	deferred := chain.deferral.permit.Revoke()
+	if deferred == 0 {
+		return
+	}
+	chain.deferral.sparesUntil = time.Now().Add(deferred)
+	call.caughtUp = make(chan struct{})
+	chain.caughtUp = call.caughtUp
+	q.behindDeferred.Add(1)
+}
+
+// awaitCaughtUp keeps a synchronous call from overtaking a queued call of its instance that would be on its way, had the call before it
+// not been deferred.
+func (q *asyncQueue) awaitCaughtUp(ctx context.Context, key instanceKey) {
+	if q.behindDeferred.Load() == 0 || isAsync(ctx) {
+		return
+	}
+	var caughtUp chan struct{}
+	q.mu.Lock()
+	if chain := q.chains[key]; chain != nil {
+		caughtUp = chain.caughtUp
+	}
+	q.mu.Unlock()
+	if caughtUp == nil {
+		return
+	}
+	select {
+	case <-caughtUp:
+	case <-time.After(deferral.Tick): // the queue has other trouble
+	case <-ctx.Done():
 	}
 }
 
@@ -46,7 +73,8 @@ func (q *asyncQueue) hasBacklogLocked() bool {
 // call must reach the leader before the steps that other programs take afterwards.
 func (q *asyncQueue) permitLocked(chain *asyncChain) {
 	chain.deferral = chainDeferral{ctx: q.ctx}
-	if chain.first.next == nil && len(q.flushes) == 0 && !q.hasBacklogLocked() {
+	isAwaited := chain.first.next != nil || chain.first.caughtUp != nil
+	if !isAwaited && len(q.flushes) == 0 && !q.hasBacklogLocked() {
 		chain.deferral.ctx = chain.deferral.permit.Grant(q.ctx)
 		q.permitted = true
 	}

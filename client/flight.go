@@ -98,6 +98,7 @@ func (c *Client) exchangeStep(ctx context.Context, sc stepCall) (*spexv1.StepRes
 		return nil, err
 	}
 	defer c.calls.Done()
+	c.async.awaitCaughtUp(ctx, sc.key())
 	f := c.stepFlight(ctx, sc)
 	f.ended = c.endings.Get().(chan error)
 	defer c.endings.Put(f.ended)

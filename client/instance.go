@@ -229,6 +229,7 @@ func (c *Client) Transition(ctx context.Context, id, action, state string, opts 
 // the response says whether there was one.
 func (c *Client) Delete(ctx context.Context, id string, opts ...DeleteOption) (*spexv1.DeleteInstanceResponse, error) {
 	req := c.requests().delete(id, opts)
+	c.async.awaitCaughtUp(ctx, instanceKey{req.Namespace, req.Id})
 	cl := call{name: "DeleteInstance", write: true, requestID: req.RequestId}
 	resp, err := unary(ctx, c, cl, req, func(ep *endpoint) rpc[spexv1.DeleteInstanceRequest, spexv1.DeleteInstanceResponse] {
 		return spexv1.NewInstanceServiceClient(ep.conn).DeleteInstance
