@@ -10,11 +10,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// PlacesLateSteps is [fsm.Catalog.PlacesLateSteps] by this node's replica of the catalog.
-func (n *Node) PlacesLateSteps(namespace string) bool {
-	return n.catalog.machine.PlacesLateSteps(namespace)
-}
-
 // FlushSteps has the leaders of some instances propose their deferred steps at once. It does not wait for the steps.
 func (n *Node) FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) error {
 	var shards []uint32

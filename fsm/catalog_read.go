@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -236,25 +234,6 @@ func (c *Catalog) Specs(namespace string) []SpecView {
 		return true
 	})
 	return list
-}
-
-// PlacesLateSteps reports whether event times decide the order of steps in all specifications of a namespace. With a learned model,
-// the order of arrival decides.
-func (c *Catalog) PlacesLateSteps(namespace string) bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	places := c.featureLevel >= feature.CloseSteps
-	c.specs.Ascend(&specVersion{key: SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
-		if v.key.Namespace != namespace {
-			return false
-		}
-		byArrival := !lookup.Judges(v.definition) || v.definition.GetArrivalOrder()
-		if byArrival && !v.deleted {
-			places = false
-		}
-		return places
-	})
-	return places
 }
 
 // Models lists the state of every model, in the order of their keys.

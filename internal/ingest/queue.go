@@ -1,28 +1,24 @@
 package ingest
 
 import (
-	"context"
 	"hash/maphash"
 	"slices"
 	"sync"
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wire/deferral"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
 const (
-	// lanes is how many batches may be under way. The steps of an instance all take one lane.
-	lanes = 8
+	// lanes is how many batches may be under way. The waiting steps of an instance are all in one lane: that of its hash, or a side lane.
+	hashedLanes, lanes = 8, hashedLanes + sideLanes
 	// MaxWaitingSteps and MaxWaitingBytes bound what lies between the oldest step that is not stored and the
 	// newest. The bytes are those of the records, whose memory the steps share.
 	MaxWaitingSteps, MaxWaitingBytes = 8192, 32 << 20
 	// maxBatchBytes keeps a batch well below the size of a message.
 	maxBatchBytes = 1 << 20
-	// backlogSteps is how many waiting steps are a backlog, which is not deferred.
-	backlogSteps = 512
 )
 
 // tally counts steps, and the bytes of their records. It is also a place in the queue: what came before.
@@ -61,16 +57,16 @@ type queue struct {
 	lanes       [lanes][]item
 	added, done tally
 	marks       []mark
+	sides       sides
 	// confirm gets each mark that is due.
 	confirm func(stored func())
-	// permit lets Spex defer batches, except until the first awaited steps are done.
-	permit  deferral.Permit
-	awaited int64
 }
 
 func newQueue() *queue {
 	q := &queue{seed: maphash.MakeSeed(), confirm: func(stored func()) { stored() }}
+	q.sides.of = map[string]int{}
 	for i := range q.work {
+		q.sides.gathered[i] = signal.NewWake()
 		q.work[i] = signal.NewWake()
 	}
 	return q
@@ -87,34 +83,18 @@ func (q *queue) confirmBy(confirm func(stored func())) {
 func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	// An outbox has gathered its rows between two polls, and waits for them.
+	if last := q.added.steps + int64(len(steps)); r.Ready != nil || last-q.done.steps >= backlogSteps {
+		q.sides.await(last)
+	}
 	for _, step := range steps {
-		i := maphash.String(q.seed, step.Id) % lanes
+		i := q.laneForLocked(step.Id, int(maphash.String(q.seed, step.Id)%hashedLanes))
 		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, r.Position, q.added, r.Kind == source.Delete, r.Key != nil, r.JSON, r.EventID, r.Ready}); len(q.lanes[i]) == 1 {
 			q.work[i].Set()
 		}
 		q.added.steps++
 		q.added.bytes += int64(len(r.JSON) + step.Past.SizeVT())
 	}
-	// An outbox has gathered its rows between two polls, and waits for them.
-	if r.Ready != nil || q.added.steps-q.done.steps >= backlogSteps {
-		q.awaitLocked()
-	}
-}
-
-// awaitLocked keeps Spex from deferring the steps so far.
-func (q *queue) awaitLocked() {
-	q.awaited = q.added.steps
-	q.permit.Revoke()
-}
-
-// batchContext returns the context for a batch, which lets Spex defer it as long as nothing waits for the queue.
-func (q *queue) batchContext(ctx context.Context) context.Context {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.done.steps < q.awaited {
-		return ctx
-	}
-	return q.permit.Grant(ctx)
 }
 
 // next appends the first steps of a lane to batch.
@@ -136,6 +116,9 @@ func (q *queue) finish(lane, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lanes[lane] = slices.Delete(q.lanes[lane], 0, n)
+	if lane >= hashedLanes && len(q.lanes[lane]) == 0 {
+		q.sides.free(lane)
+	}
 	done := q.added
 	for _, items := range q.lanes {
 		if len(items) > 0 && items[0].before.steps < done.steps {
@@ -189,6 +172,6 @@ func (q *queue) below(steps int64) (bool, <-chan struct{}) {
 	if q.added.steps-q.done.steps < steps && q.added.bytes-q.done.bytes < MaxWaitingBytes {
 		return true, nil
 	}
-	q.awaitLocked()
+	q.sides.await(q.added.steps)
 	return false, q.advanced.Changed()
 }

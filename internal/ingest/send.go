@@ -77,6 +77,7 @@ func (p *Pipeline) send(ctx context.Context, lane int) {
 	var batch []item
 	for {
 		clear(batch)
+		batchCtx := p.queue.gather(ctx, lane)
 		if batch = p.queue.next(lane, batch[:0]); len(batch) == 0 {
 			select {
 			case <-p.queue.work[lane]:
@@ -87,7 +88,7 @@ func (p *Pipeline) send(ctx context.Context, lane int) {
 		}
 		for open := batch; len(open) > 0; {
 			var wait error
-			if open, wait = p.attempt(ctx, open); ctx.Err() != nil {
+			if open, wait = p.attempt(batchCtx, open); ctx.Err() != nil {
 				return
 			}
 			if p.noteWait(lane, wait); wait != nil && signal.Sleep(ctx, retryEvery) != nil {
@@ -109,7 +110,7 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 	for i := range batch {
 		steps[i] = batch[i].step
 	}
-	results, gaveUp := p.Cluster.TransitionBatch(p.queue.batchContext(ctx), steps)
+	results, gaveUp := p.Cluster.TransitionBatch(ctx, steps)
 	if len(results) != len(batch) {
 		return batch, gaveUp
 	}

@@ -143,10 +143,6 @@ func TestWhichBatchesAreDeferred(t *testing.T) {
 		short, cancel := context.WithTimeout(marked, deferral.ShortestTimeout)
 		defer cancel()
 		want(false, "with a short timeout", short, 3, now)
-
-		_, err := d.cl.ApplyYAML(d.Context(), "letter.yaml", []byte("{name: letter, transitions: [[new, send, sent]]}"))
-		d.must(err)
-		want(false, "beside a learned model", marked, 3, now)
 	})
 }
 
@@ -163,6 +159,20 @@ func TestADeferredFailureCostsNoStepThatComesLater(t *testing.T) {
 		after := cl.AsyncStats()
 		if before.Waiting != 1 || after.Failed != 1 || after.Stored != before.Stored+1 {
 			d.Errorf("before the step: %+v, after it: %+v", before, after)
+		}
+	})
+}
+
+func TestASynchronousStepDoesNotOvertakeAStepBehindADeferredOne(t *testing.T) {
+	inDepot(t, 3, 0, func(d depot) {
+		cl := d.service(client.Options{})
+		d.must(cl.InitAsync(d.Context(), "parcel", "p"))
+		time.Sleep(soon)
+		began := time.Now()
+		d.must(cl.TransitionAsync(d.Context(), "p", "pack", ""))
+		resp, err := cl.Transition(d.Context(), "p", "send", "")
+		if resp.GetConformance() != "ok" || time.Since(began) > soon {
+			d.Errorf("after %v: %v, %v", time.Since(began), resp, err)
 		}
 	})
 }

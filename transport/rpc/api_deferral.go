@@ -14,31 +14,16 @@ import (
 
 // deferringBackend is a Backend whose leaders defer the steps of a call with callctx.Deferrable.
 type deferringBackend interface {
-	// PlacesLateSteps reports whether a step that arrives late takes its place in all specifications of a namespace.
-	PlacesLateSteps(namespace string) bool
 	// FlushSteps has the deferred steps of some instances proposed at once.
 	FlushSteps(ctx context.Context, req *spexv1.FlushStepsRequest) error
 }
 
-// batchContext returns the context of a batch, which says whether its steps may be deferred. The sender of a batch keeps its next steps
-// until the response, so the steps of other senders overtake them. That must not happen where the order of arrival decides.
-func (s *apiServer) batchContext(ctx context.Context, steps []*spexv1.TransitionRequest) context.Context {
-	backend, canDefer := s.backend.(deferringBackend)
-	if !canDefer || !s.opts.DeferSteps {
-		return ctx
+// batchContext returns the context of a batch, which says whether its header lets the steps be deferred.
+func (s *apiServer) batchContext(ctx context.Context) context.Context {
+	if s.opts.DeferSteps && firstHeader(ctx, deferral.Header) == "1" {
+		return callctx.WithDeferrable(ctx, true)
 	}
-	if !callctx.Deferrable(ctx) && firstHeader(ctx, deferral.Header) != "1" {
-		return ctx
-	}
-	checked := ""
-	for _, step := range steps {
-		namespace := cmp.Or(step.GetNamespace(), api.DefaultNamespace)
-		if namespace != checked && !backend.PlacesLateSteps(namespace) {
-			return callctx.WithDeferrable(ctx, false)
-		}
-		checked = namespace
-	}
-	return callctx.WithDeferrable(ctx, true)
+	return ctx
 }
 
 // FlushSteps has deferred steps stored at once.

@@ -395,8 +395,6 @@ func failedStep(step *spexv1.TransitionRequest, d *typesv1.ErrorDetail) *spexv1.
 	return &spexv1.TransitionResult{RequestId: step.GetRequestId(), Outcome: &spexv1.TransitionResult_Error{Error: d}}
 }
 
-func (b *fakeBackend) PlacesLateSteps(string) bool { return true }
-
 func (b *fakeBackend) FlushSteps(ctx context.Context, r *spexv1.FlushStepsRequest) error {
 	return b.enter(ctx, "FlushSteps", r)
 }

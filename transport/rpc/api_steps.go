@@ -47,7 +47,7 @@ func (s *apiServer) TransitionBatch(ctx context.Context, req *spexv1.TransitionB
 		return nil, err
 	}
 	taken := batch.Of(steps...)
-	s.takeSteps(s.batchContext(ctx, steps), spexv1.InstanceService_TransitionBatch_FullMethodName, taken, nil)
+	s.takeSteps(s.batchContext(ctx), spexv1.InstanceService_TransitionBatch_FullMethodName, taken, nil)
 	results := batch.Results(taken)
 	for _, result := range results {
 		if req.GetBrief() && result.GetResponse().GetConformance() == "ok" {

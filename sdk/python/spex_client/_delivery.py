@@ -2,9 +2,7 @@
 
 An instance whose step must be repeated moves to the retry lane, which tries one node after the other. The main lane
 follows it to a node that takes such a step. So the client leaves a node that is cut off, but not for a dead shard.
-Where no thread can run, the caller of `flush` does the work of both lanes.
-
-Spex may defer a batch of the main lane only while the retry lane is empty, whose thread then flushes that batch.
+Where no thread can run, the caller of `flush` does the work of both lanes. A deferrable batch has a thread of its own.
 """
 
 import json
@@ -60,7 +58,7 @@ class Delivery:
         self._changed = threading.Condition(queue.lock)  # guards the next seven fields
         self._unstarted = [self._run, self._run_retries]
         self._retrying: set[str] = set()  # the instances of the retry lane
-        self._deferral = Deferral()
+        self._deferral = Deferral(endpoints)
         self._idle = False
         self._urgent = False
         self._failures = 0  # the rounds of the main lane that have failed in a row
@@ -77,8 +75,8 @@ class Delivery:
         """Have new entries sent soon, or at once. The caller holds the lock of the queue."""
         if self._unstarted and not self.stopped.is_set() and may_start_threads():
             self._start_threads()
-        if urgent or len(self._queue.entries) >= BATCH_STEPS:
-            self._note_wait()
+        if urgent:
+            self._deferral.suspend()
         if urgent or self._idle:
             self._urgent |= urgent
             self._idle = False
@@ -111,11 +109,6 @@ class Delivery:
         for error in errors:
             self._report(error)
 
-    def _note_wait(self) -> None:
-        """Keep Spex from deferring steps. The caller holds the lock of the queue."""
-        if self._deferral.note_wait():
-            self._has_retries.notify()
-
     def _wait_for(self, entries: list[Entry], end: float, patient: bool) -> bool:
         if entries:
             self.wake(urgent=True)
@@ -133,7 +126,7 @@ class Delivery:
         hopeless = self.stopped.is_set() or (unreachable and not patient)
         if hopeless or monotonic() >= end:
             return False
-        self._note_wait()
+        self._deferral.suspend()
         if self.lacks_thread:
             self._work_in_caller(end)
         else:
@@ -175,6 +168,7 @@ class Delivery:
                 return True
             if lane == self._run:
                 self._transport.close()
+                self._deferral.close()
                 self.lacks_thread = True
             self._unstarted.append(lane)
             return False
@@ -206,7 +200,9 @@ class Delivery:
             with self._changed:
                 self._queue.seal(only_if_due=True)
                 entries = self._queue.due(self._retrying)
-            self._round(entries, may_hurry=not self._failures)
+                deferred = self._defer(entries)
+            if not deferred:
+                self._round(self._after_deferred(entries), may_hurry=not self._failures)
         except Exception as error:  # the thread must outlive any response
             reraise_if_from_signal(error)
             self._halt_if_inherited()
@@ -216,6 +212,63 @@ class Delivery:
         with self._changed:
             self._failures = failures
             self._changed.notify_all()
+
+    def _defer(self, entries: list[Entry]) -> bool:
+        """Send the new entries as a deferrable batch, or return False. The caller holds the lock of the queue."""
+        has_trouble = self._unstarted or self._retrying or self._failures
+        has_backlog = len(entries) >= BATCH_STEPS or self._queue.backlog.next_name
+        if has_trouble or has_backlog:
+            return False
+        under_way = self._deferral.entries()
+        batch = [entry for entry in entries if entry not in under_way]
+        if not self._deferral.admits(batch) or sum(len(entry.line) for entry in batch) > self._batch_bytes:
+            return False
+        if batch:
+            self._deferral.batches.append(batch)
+            try:
+                threading.Thread(target=self._send_deferrable, args=[batch], name="spex", daemon=True).start()
+            except RuntimeError:  # the interpreter ends, or has too many threads
+                self._deferral.batches.remove(batch)
+                return False
+        return True
+
+    def _send_deferrable(self, batch: list[Entry]) -> None:
+        """Try a batch once. The lanes take over what is left of it."""
+        self._halt_if_inherited()
+        with self._changed:
+            transport = self._deferral.borrow(self._transport.node)
+        blocked: set[str] = set()
+        try:
+            self._send(transport, batch, blocked, hurried=False)
+        except Exception as error:  # the batch must end, whatever the response
+            self._halt_if_inherited()
+            with self._changed:
+                self._transport.node = transport.node
+                self._queue.errors.append(_as_spex_error(error))
+                self._deferral.suspend()
+        with self._changed:
+            self._hand_over(blocked)
+            self._deferral.batches.remove(batch)
+            self._deferral.give_back(transport)
+            if self.stopped.is_set():
+                self._deferral.close()
+            if self._queue.errors or any(entry in self._queue.entries for entry in batch):
+                self.wake()
+            self._changed.notify_all()
+
+    def _after_deferred(self, entries: list[Entry]) -> list[Entry]:
+        """Flush the deferrable batches and wait for them. Return the entries that are still of the main lane."""
+        with self._changed:
+            deferred = list(self._deferral.entries())
+            transport = self._deferral.borrow(self._transport.node) if deferred else None
+        if transport:
+            flush_steps(transport, deferred)
+        with self._changed:
+            if transport:
+                self._deferral.give_back(transport)
+            while self._deferral.batches:
+                self._changed.wait(LINGER)
+            return [entry for entry in entries if entry.instance not in self._retrying]
 
     def _round(self, entries: list[Entry], may_hurry: bool) -> None:
         """Try each entry of the main lane once. A name goes between the earlier and the later steps of its instance."""
@@ -244,11 +297,7 @@ class Delivery:
     def _run_retries(self) -> None:
         while self._goes_on(self._run_retries):
             with self._changed:
-                self._has_retries.wait_for(lambda: self._retrying or self._deferral.to_flush, MAX_PAUSE)
-                deferred = self._deferral.to_flush
-                self._deferral.to_flush = []
-            if deferred:
-                flush_steps(self.new_transport(), deferred)
+                self._has_retries.wait_for(lambda: self._retrying, MAX_PAUSE)
             transport = Transport(self._endpoints, self._transport.node + 1)
             pause = 2 * LINGER
             while self._retrying and self._rest(pause):
@@ -286,8 +335,10 @@ class Delivery:
         with self._changed:
             if self._queue.can_recover:
                 return
-            self._idle = all(entry.instance in self._retrying for entry in list(self._queue.entries))
-            if self._idle:
+            deferred = self._deferral.entries()
+            entries = list(self._queue.entries)
+            self._idle = all(entry in deferred or entry.instance in self._retrying for entry in entries)
+            if self._idle and not self._urgent:
                 self._has_work.wait(MAX_PAUSE)
             if not self._urgent:
                 self._has_work.wait(LINGER)
@@ -388,32 +439,20 @@ class Delivery:
     ) -> list[dict[str, Any]]:
         """Return a result for each step of a batch. Status 413 halves the next batches, which grow again slowly."""
         self._halt_if_inherited()
-        deferrable = self._begin_deferral(batch)
+        with self._changed:
+            deferrable = any(batch is first_try for first_try in self._deferral.batches)
         try:
             results = transport.request(BATCH_PATH, body, hurried, _process_of(batch[0]), deferrable).get("results")
         except SpexError as error:
             if error.reason == TOO_LARGE:
                 self._batch_bytes = sum(len(entry.line) for entry in batch) // 2
             raise
-        finally:
-            if deferrable:
-                with self._changed:
-                    self._deferral.end()
         self._halt_if_inherited()
         if not isinstance(results, list) or len(results) != (len(batch) if batch[0].is_step else 0):
             raise SpexError("UNAVAILABLE", "the response is not from Spex: check the URL")
         self._batch_bytes = min(self._batch_bytes + self._batch_bytes // 64 + 1, BATCH_BYTES)
         self._failures = 0
         return results
-
-    def _begin_deferral(self, batch: list[Entry]) -> bool:
-        """Return whether Spex may defer a batch. It must not while other entries wait, or no thread could flush it."""
-        with self._changed:
-            has_all = len(batch) == len(self._queue.entries) and not self._queue.backlog.next_name
-            has_trouble = self._unstarted or self._retrying or self._failures
-            if has_trouble or not has_all or not batch[0].is_step:
-                return False
-            return self._deferral.begin(batch)
 
     def _note_refused(self, entry: Entry, error: SpexError) -> None:
         self._queue.refused += 1

@@ -17,6 +17,7 @@ from ._signals import reraise_if_from_signal
 from ._types import SpexError
 
 TIMEOUT = 5
+MAX_IDLE = 30  # a proxy may have closed a connection that was idle for longer
 TOO_LARGE = "TOO_LARGE"
 
 # The reasons for which another node may do better.
@@ -69,6 +70,7 @@ class Transport:
         self._endpoints = endpoints
         self._connection: HTTPConnection | None = None
         self._connected_to = endpoints.urls[0]
+        self._used_at = monotonic()
 
     def read(self, path: str) -> dict[str, Any]:
         """Make a GET at one node after the other, until one serves it or all have failed."""
@@ -87,9 +89,10 @@ class Transport:
         patience = 1 if hurried else TIMEOUT - 1
         node = self.node
         url = self._endpoints.urls[node % len(self._endpoints.urls)]
-        if url != self._connected_to:
+        if url != self._connected_to or monotonic() - self._used_at > MAX_IDLE:
             self.close()
             self._connected_to = url
+        self._used_at = monotonic()
         try:
             connection = self._connect()
             headers = self._headers(patience, process)

@@ -63,13 +63,12 @@ export class Delivery {
 
   /** Has new entries sent soon. */
   wake(): void {
-    if (this.queue.entries.size >= BATCH_STEPS) this.#deferral.noteWait();
     if (this.#state === "idle") this.#schedule("lingering", LINGER_MS);
   }
 
   /** Resolves when a condition holds, the time runs out, or the delivery stops. It keeps the process alive. */
   waitUntil(isOver: () => boolean, timeoutMs: number): Promise<void> {
-    this.#deferral.noteWait();
+    this.#deferral.suspend();
     if (this.#state === "idle" || this.#state === "lingering") this.#schedule("lingering", 0);
     return new Promise((resolve) => {
       const end = (): void => {
@@ -110,7 +109,7 @@ export class Delivery {
     this.queue.findBacklog();
     let failed = true;
     try {
-      await this.#sendMain();
+      if (!this.#defer()) await this.#sendMain();
       failed = false;
     } catch (error) {
       this.#fail(error);
@@ -123,8 +122,37 @@ export class Delivery {
     else this.#schedule("lingering", this.#waiters.size > 0 ? 0 : LINGER_MS);
   }
 
+  /** Sends the new entries as a deferrable batch, or returns false. */
+  #defer(): boolean {
+    const hasTrouble = this.#retrying.size > 0 || this.#pause !== LINGER_MS;
+    const hasBacklog = this.queue.entries.size >= BATCH_STEPS || this.queue.isRecovering;
+    if (hasTrouble || hasBacklog || this.#waiters.size > 0) return false;
+    const batch = this.#mainEntries();
+    const bytes = batch.reduce((sum, entry) => sum + entry.bytes, 0);
+    if (!this.#deferral.admits(batch) || bytes > this.#batchBytes) return false;
+    if (batch.length > 0) this.#deferral.batches.set(batch, this.#sendDeferrable(batch));
+    return true;
+  }
+
+  /** Tries a batch once. The lanes take over what is left of it. */
+  async #sendDeferrable(batch: Entry[]): Promise<void> {
+    await Promise.resolve(); // the caller notes the batch first
+    const blocked = new Set<Entry["instance"]>();
+    try {
+      await this.#send(this.transport.main, batch, blocked, false);
+    } catch (error) {
+      this.#deferral.suspend();
+      this.#fail(error);
+    }
+    this.#deferral.batches.delete(batch);
+    this.#handOver(batch.filter((entry) => blocked.has(entry.instance)));
+    if (batch.some((entry) => this.queue.entries.has(entry))) this.wake();
+  }
+
   /** A name goes between the earlier and the later steps of its instance. The next file of the backlog follows. */
   async #sendMain(): Promise<void> {
+    await this.#deferral.flush();
+    if (this.#stopped) return;
     const blocked = new Set<Entry["instance"]>();
     const send = async (steps: Entry[]): Promise<void> => {
       for (const batch of this.#batches(steps, blocked)) {
@@ -145,7 +173,8 @@ export class Delivery {
   }
 
   #mainEntries(): Entry[] {
-    return this.queue.due().filter((entry) => !this.#retrying.has(entry.instance));
+    const deferred = new Set(this.#deferral.entries);
+    return this.queue.due().filter((entry) => !deferred.has(entry) && !this.#retrying.has(entry.instance));
   }
 
   #handOver(entries: Entry[]): void {
@@ -248,22 +277,13 @@ export class Delivery {
 
   /** Returns a result for each step of a batch. */
   async #post(lane: Lane, body: string, batch: Entry[], hurried = false): Promise<Result[]> {
-    const deferrable = this.#nothingWaitsFor(batch) && this.#deferral.begin(batch);
-    const manner = { hurried, deferrable, writer: writerOf(batch[0]) };
-    const request = this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, manner);
-    const { results } = await (deferrable ? request.finally(() => this.#deferral.end()) : request);
+    const manner = { hurried, writer: writerOf(batch[0]), deferrable: this.#deferral.batches.has(batch) };
+    const { results } = await this.transport.request<{ results?: Result[] }>(lane, BATCH_PATH, body, manner);
     if (results?.length !== batch.filter(isStep).length) {
       throw new SpexError("UNAVAILABLE", "the response is not from Spex: check the URL");
     }
     this.#batchBytes = Math.min(this.#batchBytes * BATCH_GROWTH, BATCH_BYTES);
     return results;
-  }
-
-  /** Whether a batch has all entries, and neither a caller, a backlog nor a retry waits. */
-  #nothingWaitsFor(batch: Entry[]): boolean {
-    const hasAll = batch.length === this.queue.entries.size && batch.every(isStep) && !this.queue.isRecovering;
-    const hasTrouble = this.#retrying.size > 0 || this.#pause !== LINGER_MS;
-    return hasAll && !hasTrouble && this.#waiters.size === 0;
   }
 
   /** Sends steps, and adds to `blocked` the instances that must be tried again later. */
