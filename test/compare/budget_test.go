@@ -12,9 +12,9 @@ var budgets = []struct {
 	row            string
 	bytes, entries float64
 }{
-	{"interleaved", 6_500, 0.02},
-	{"whole-orders", 6_500, 0.02},
-	{"paced-async", 30_000, 0.35},
+	{"interleaved", 6_000, 0.014},
+	{"whole-orders", 6_000, 0.014},
+	{"paced-async", 19_500, 0.18},
 }
 
 // BenchmarkBudgets fails if a step costs more than its budget. It judges only counts, since times depend on the machine.
