@@ -47,8 +47,9 @@ func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1
 	if seq == 1 || losesRecall {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}
-	draft.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
-	v := s.revise(rec, p, &draft, min(seq, lowest))
+	revised := draft // only this copy goes to the heap, so a step without a twin allocates none
+	revised.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
+	v := s.revise(rec, p, &revised, min(seq, lowest))
 	if v == nil || v.refused != nil {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}

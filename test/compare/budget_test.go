@@ -13,7 +13,7 @@ var budgets = []struct {
 	bytes, entries float64
 }{
 	{"interleaved", 6_000, 0.014},
-	{"whole-orders", 6_000, 0.014},
+	{"whole-orders", 6_450, 0.014},
 	{"paced-async", 19_500, 0.18},
 }
 

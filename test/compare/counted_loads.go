@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/spexio/spex/client"
@@ -50,7 +51,8 @@ func (c *cluster) dialForOrders(ctx context.Context) (*client.Client, error) {
 }
 
 // inBatches sends one batch at a time, so that none share a log entry by chance. So many orders take turns: with 1, a batch has whole orders.
-func inBatches(orders int) countedLoad {
+// With timed, the steps have event times.
+func inBatches(orders int, timed bool) countedLoad {
 	return func(ctx context.Context, c *cluster, _ time.Duration) (figures, error) {
 		api, err := c.dialForOrders(ctx)
 		if err != nil {
@@ -63,6 +65,9 @@ func inBatches(orders int) countedLoad {
 				steps[i] = &spexv1.TransitionRequest{Id: uuid.NewString(), Begins: true, Spec: orderSpecName, Meta: metaOf(random)}
 			} else {
 				steps[i] = &spexv1.TransitionRequest{Id: steps[i-orders].Id, Action: orderActions[step], ToState: orderStates[step]}
+			}
+			if timed {
+				steps[i].EventTime = timestamppb.Now()
 			}
 		}
 		return c.count(ctx, float64(len(steps)), func() (took []time.Duration, _ error) {

@@ -81,8 +81,8 @@ func allRows() []row {
 		{name: "orders-late", kind: forOrders, title: "orders in batches, one step in ten late", flags: orders, spexFlags: "--event-times --late 10", needs: "--event-times", inOrder: "orders-timed"},
 		{name: "paced-async", kind: forCounts, title: "orders, 400 asynchronous calls a second", counted: pacedAsync},
 		{name: "paced-sync", kind: forCounts, title: "orders, 400 synchronous calls a second", counted: pacedCalls},
-		{name: "interleaved", kind: forCounts, title: "one batch at a time, steps of 480 orders", counted: inBatches(batchSteps), spexOnly: true},
-		{name: "whole-orders", kind: forCounts, title: "one batch at a time, 60 whole orders", counted: inBatches(1), spexOnly: true},
+		{name: "interleaved", kind: forCounts, title: "one batch at a time, steps of 480 orders", counted: inBatches(batchSteps, false), spexOnly: true},
+		{name: "whole-orders", kind: forCounts, title: "one batch at a time, 60 whole orders", counted: inBatches(1, true), spexOnly: true},
 	}
 }
 
