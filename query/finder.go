@@ -272,7 +272,8 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 		if page.More = more; !more {
 			return page, nil
 		}
-		if page.reach(last); len(list)+len(f.sieve.RuledOut) < want {
+		page.reach(last)
+		if len(list)+len(f.sieve.RuledOut) < want {
 			looked += shortRead
 		}
 		if ended() {

@@ -117,7 +117,8 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, 
 			chains[key] = chain{step: s}
 			continue
 		}
-		if knowsBehind && !c.closed && !pastAlone(c.step.Request) && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
+		mayFollow := knowsBehind && !c.closed && !pastAlone(c.step.Request)
+		if mayFollow && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
 			wave = append(wave, s)
 			if s.Behind = c.step; protocol.Alone(c.step.Request) {
 				s.Behind = c.step.Behind
