@@ -71,7 +71,8 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 				return
 			}
 			m := Move{ID: h.id, From: h.summary.spec.Version}
-			if m.From != to.Version && h.failsAny(tests) {
+			ruledOut, _ := h.testMeta(tests)
+			if m.From != to.Version && ruledOut {
 				m.Stays = staysRuledOut
 			} else if m.From < first {
 				m.Stays = staysDeleted

@@ -2,16 +2,32 @@ package fsm
 
 import "github.com/spexio/spex/internal/verdict/sieve"
 
-// failsAny reports whether the metadata of a record with an instance fails a test. A malformed record fails none, so that unpack
-// reports it.
-func (c *cached) failsAny(tests []sieve.Test) bool {
+// sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
+func (h hit) sift(by *sieve.Sieve) (ruledOut bool) {
+	if by == nil {
+		return false
+	}
+	fails, lacksKey := h.testMeta(by.Tests)
+	ruledOut = fails || lacksKey && by.NeedsKeys
+	if ruledOut {
+		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.at, ID: h.id, LacksKey: lacksKey})
+		by.Bytes += len(h.packed)
+	}
+	return ruledOut
+}
+
+// testMeta reports whether the metadata of a record with an instance fails a test, or else lacks the key of one. A malformed record does
+// neither, so that unpack reports it.
+func (c *cached) testMeta(tests []sieve.Test) (fails, lacksKey bool) {
 	defer catchMalformed(new(error), "")
 	for _, t := range tests {
-		if !t.Passes(c.metaValue(t.Key)) {
-			return true
+		value, present := c.metaValue(t.Key)
+		if !t.Passes(value, present) {
+			return true, false
 		}
+		lacksKey = lacksKey || !present
 	}
-	return false
+	return false, lacksKey
 }
 
 func (c *cached) metaValue(key string) (value string, present bool) {

@@ -70,10 +70,15 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 }
 
 func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
+	var cutAt *rank
 	last, more = s.find(q, func(hits []hit) {
-		for _, h := range hits {
-			if by := q.only.Sieve; by != nil && h.failsAny(by.Tests) {
-				by.RuledOut = append(by.RuledOut, sieve.Place{At: h.at, ID: h.id})
+		for i, h := range hits {
+			if q.only.Sieve.IsFull(len(list)) {
+				cutAt = &hits[i-1].rank
+				return
+			}
+			ruledOut := h.sift(q.only.Sieve)
+			if ruledOut {
 				continue
 			}
 			if r := s.records.recordOf(h.cached); r != nil {
@@ -81,6 +86,9 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 			}
 		}
 	})
+	if cutAt != nil {
+		return list, *cutAt, true
+	}
 	return list, last, more
 }
 

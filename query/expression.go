@@ -146,6 +146,8 @@ type Expression struct {
 	program cel.Program
 	needs   needs
 	tests   *[]sieve.Test // a pointer keeps the type comparable
+	// onlyTests is set if each part of the expression has one of tests.
+	onlyTests bool
 	// newest is the name with the highest feature level, if the expression has one of levels.
 	newest string
 }
@@ -202,7 +204,10 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), tests: new(metaTests(native.Expr())), newest: newestName(native.Expr())}, nil
+	tree := native.Expr()
+	tests := metaTests(tree)
+	onlyTests := len(tests) == len(partsOf(tree))
+	return &Expression{source: source, program: program, needs: needsOf(tree), tests: &tests, onlyTests: onlyTests, newest: newestName(tree)}, nil
 }
 
 func newestName(tree celast.Expr) (name string) {

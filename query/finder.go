@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -161,42 +160,6 @@ func (f *finder) mayBe(id string) bool {
 
 func (f *finder) otherID(c fsm.Candidate) bool { return !f.mayBe(c.Key.ID) }
 
-// sifted lets a source that reads the machine rule out instances by their metadata.
-func (f *finder) sifted(read source) source {
-	if f.Where == nil || f.Stuck > 0 { // withWaiting must see all instances, or it would add some a second time
-		return read
-	}
-	f.sieve.Tests = f.Where.MetaTests()
-	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
-		f.sieve.RuledOut = f.sieve.RuledOut[:0]
-		list, last, more := read(after, want)
-		f.sieve.RuledOut = slices.DeleteFunc(f.sieve.RuledOut, func(p sieve.Place) bool { return !f.mayBe(p.ID) })
-		return list, last, more
-	}
-}
-
-// withRuledOut yields all instances of the last read in their order: its candidates, and nil for each that was ruled out.
-func (f *finder) withRuledOut(list []fsm.Candidate) iter.Seq2[fsm.Place, *fsm.Candidate] {
-	return func(yield func(fsm.Place, *fsm.Candidate) bool) {
-		for out := f.sieve.RuledOut; len(list)+len(out) > 0; {
-			var at fsm.Place
-			var c *fsm.Candidate
-			if len(out) > 0 {
-				at = f.order.placeOfRuledOut(out[0])
-			}
-			if len(out) == 0 || len(list) > 0 && ComparePlaces(f.order.placeOf(list[0].InstanceView), at) < 0 {
-				c, list = &list[0], list[1:]
-				at = f.order.placeOf(c.InstanceView)
-			} else {
-				out = out[1:]
-			}
-			if !yield(at, c) {
-				return
-			}
-		}
-	}
-}
-
 // withWaiting adds to a source the instances that are stuck only by a held step. No index by age has them.
 func (f *finder) withWaiting(read source) source {
 	if f.Stuck <= 0 {
@@ -244,19 +207,25 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 	ended := func() bool {
 		return len(page.Matched) == limit || bytes >= MaxPageBytes || looked >= f.budget() || cost >= MaxPageCost || stop()
 	}
+	long := 0
 	for {
 		// Where an index has narrowed a filter, nearly all candidates match. So the reads begin small.
-		want := min(chunk, max(limit-len(page.Matched), looked))
+		want := max(long, min(chunk, max(limit-len(page.Matched), looked)))
+		f.sieve.NeedsKeys = f.countsByKeys(&page)
 		list, last, more := read(page.place(), want)
-		for at, c := range f.withRuledOut(list) {
+		for at, seen := range f.withRuledOut(list) {
 			if looked > 0 && ended() {
 				page.More = true
 				return page, nil
 			}
 			looked++
 			page.reach(at)
+			c := seen.candidate
 			if c == nil {
 				page.Examined++
+				if seen.lacksKey {
+					page.Unevaluated++
+				}
 				continue
 			}
 			ok, used, err := f.matches(*c, f.now, &page)
@@ -273,12 +242,13 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 			return page, nil
 		}
 		page.reach(last)
-		if len(list)+len(f.sieve.RuledOut) < want {
+		if len(list)+len(f.sieve.RuledOut) < min(want, chunk) {
 			looked += shortRead
 		}
 		if ended() {
 			return page, nil
 		}
+		long = min(f.longRead(len(list), limit-len(page.Matched)), f.budget()-looked)
 	}
 }
 

@@ -3,6 +3,7 @@ package query
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,13 @@ func (m *machine) transcript(s Selection, o order, size int) string {
 		fmt.Fprintln(&text, ids(page), page.place(), page.Examined, page.Unevaluated, page.Problem, err)
 	}
 	return text.String()
+}
+
+// withoutSieve returns a selection that evaluates its expression for each instance.
+func withoutSieve(s Selection) Selection {
+	s.Where = new(*s.Where)
+	s.Where.tests = new([]sieve.Test)
+	return s
 }
 
 // TestTheSieveChangesNoPage compares with a look at all instances, and with the pages that come of evaluating each one.
@@ -69,9 +77,7 @@ func TestTheSieveChangesNoPage(t *testing.T) {
 			s := Selection{Namespace: "default", Where: where}
 			s.Budget = rapid.SampledFrom([]int{0, 3}).Draw(t, "budget")
 			s.Stuck = rapid.SampledFrom([]time.Duration{0, 0, 0, time.Second}).Draw(t, "stuck")
-			plain := s
-			plain.Where = new(*where)
-			plain.Where.tests = new([]sieve.Test)
+			plain := withoutSieve(s)
 			size := rapid.IntRange(1, 8).Draw(t, "page size")
 			for _, o := range []order{byID, byUpdate, byCreation} {
 				if got, want := m.transcript(s, o, size), m.transcript(plain, o, size); got != want {
@@ -84,6 +90,101 @@ func TestTheSieveChangesNoPage(t *testing.T) {
 			}
 		}
 	})
+}
+
+// newShop returns a machine with 3,000 orders, of which the store has the older half. One in 500 has a coupon. One customer has a run
+// of 600 orders, and the others have one each.
+func newShop(t *testing.T) *machine {
+	m := newMachine(t)
+	for i := range 3000 {
+		m.now = m.now.Add(time.Duration(i%2) * time.Second)
+		id := fmt.Sprintf("i%04d", i*7%3000)
+		meta := map[string]string{"customer": id}
+		if i >= 1200 && i < 1800 {
+			meta["customer"] = "acme"
+		}
+		if i%500 == 0 {
+			meta["coupon"] = "spring"
+		}
+		m.do(initialise(id, meta))
+		if i == 1500 {
+			m.checkpoint()
+		}
+	}
+	return m
+}
+
+func TestLongReadsAndMissingKeysChangeNoPage(t *testing.T) {
+	m := newShop(t)
+	for _, where := range []string{
+		`meta.customer == "acme"`, `meta.coupon == "spring"`, `meta.coupon in ["spring"] && meta.customer == "acme"`,
+		`has(meta.coupon) && meta.coupon.startsWith("s")`, `meta.coupon == "spring" && id.endsWith("0")`,
+	} {
+		s := *selecting(t, where)
+		for _, page := range []struct{ size, budget int }{{50, 0}, {1000, 0}, {1000, 700}} {
+			s.Budget = page.budget
+			for _, o := range []order{byID, byUpdate, byCreation} {
+				got := m.transcript(s, o, page.size)
+				want := m.transcript(withoutSieve(s), o, page.size)
+				if got != want {
+					t.Errorf("%s, %+v, in the order %d: got\n%swant\n%s", where, page, o, got, want)
+				}
+			}
+		}
+	}
+}
+
+// TestLongReadsFindWhatHasMoved: the index by time still has the old places of instances that have taken a step, or are deleted.
+func TestLongReadsFindWhatHasMoved(t *testing.T) {
+	m := newShop(t)
+	for i := 0; i < 3000; i += 5 {
+		m.now = m.now.Add(time.Second)
+		m.do(step(fmt.Sprintf("i%04d", i), "pay", "paid"), remove(fmt.Sprintf("i%04d", i+1)))
+	}
+	for _, where := range []string{`meta.customer == "acme"`, `meta.coupon == "spring"`, `meta.customer.startsWith("i00")`} {
+		s := selecting(t, where)
+		for _, o := range []order{byUpdate, byCreation} {
+			want := m.naively(s, o)
+			for _, size := range []int{3, 50, 1000} {
+				got, examined := m.allPages(s, o, size)
+				if !slices.Equal(got, want) || examined != 2400 {
+					t.Errorf("%s in the order %d, pages of %d: found %v among %d, want %v among 2400", where, o, size, got, examined, want)
+				}
+			}
+		}
+	}
+}
+
+// TestASearchByTimeReadsSeldomAndUnpacksLittle: without long reads, each of these searches takes a dozen.
+func TestASearchByTimeReadsSeldomAndUnpacksLittle(t *testing.T) {
+	m := newShop(t)
+	for _, tc := range []struct {
+		where                        string
+		matched, reads, mostUnpacked int
+	}{
+		{`meta.customer == "i0007"`, 1, 2, 1},
+		{`meta.coupon == "spring"`, 6, 3, chunk + 6},
+		{`meta.customer == "acme"`, 600, 6, 600},
+	} {
+		f := selecting(t, tc.where).finder(m.Shard, m.now, byUpdate)
+		reads, unpacked := 0, 0
+		read := f.sifted(func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
+			list, last, more := f.latest(after, want)
+			if len(list) > chunk {
+				t.Errorf("%s: one read has unpacked %d instances", tc.where, len(list))
+			}
+			reads++
+			unpacked += len(list)
+			return list, last, more
+		})
+		page, err := f.fill(read, fsm.Place{}, 1000, never)
+		if err != nil || len(page.Matched) != tc.matched {
+			t.Fatalf("%s: found %d, want %d: %v", tc.where, len(page.Matched), tc.matched, err)
+		}
+		if reads > tc.reads || unpacked > tc.mostUnpacked {
+			t.Errorf("%s: %d reads have unpacked %d instances, want at most %d and %d", tc.where, reads, unpacked, tc.reads, tc.mostUnpacked)
+		}
+	}
 }
 
 func TestTheSieveHidesNoExcessOfCost(t *testing.T) {

@@ -12,11 +12,22 @@ type Test struct {
 type Place struct {
 	At int64
 	ID string
+	// LacksKey is set if the instance was ruled out only by Sieve.NeedsKeys.
+	LacksKey bool
 }
 
 // Sieve serves one search at a time.
 type Sieve struct {
 	Tests []Test
-	// RuledOut has the instances that failed a test, in the order of the search. They count as examined.
+	// NeedsKeys also rules out an instance that passes all tests, but lacks the key of one.
+	NeedsKeys bool
+	// MaxPassed, if above 0, ends a read once so many instances have passed. The shard stays locked while it unpacks them.
+	MaxPassed int
+	// RuledOut has the instances that cannot match, in the order of the search. They count as examined.
 	RuledOut []Place
+	// Bytes is the size of their packed records.
+	Bytes int
 }
+
+// IsFull reports whether a read must end after so many instances have passed. The sieve may be nil.
+func (s *Sieve) IsFull(passed int) bool { return s != nil && s.MaxPassed > 0 && passed >= s.MaxPassed }
