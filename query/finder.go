@@ -197,7 +197,7 @@ func (f *finder) waiting(after, through string, limit int) (list []fsm.Candidate
 	}), cut
 }
 
-// shortRead is what a read counts against the budget of a page, in instances, if it returns fewer than were asked for
+// shortRead is the least that a read counts against the budget of a page, in instances, if it returns fewer than were asked for
 // although there are more. The machine has then passed over many.
 const shortRead = 1000
 
@@ -242,8 +242,9 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 			return page, nil
 		}
 		page.reach(last)
-		if len(list)+len(f.sieve.RuledOut) < min(want, chunk) {
-			looked += shortRead
+		inVain := want - len(list) - len(f.sieve.RuledOut)
+		if inVain > 0 && !f.sieve.IsFull(len(list)) {
+			looked += max(shortRead, inVain)
 		}
 		if ended() {
 			return page, nil

@@ -187,6 +187,24 @@ func TestASearchByTimeReadsSeldomAndUnpacksLittle(t *testing.T) {
 	}
 }
 
+// TestALongReadInVainCountsAgainstThePage has an endless source, in which nine of ten instances belong to another specification.
+func TestALongReadInVainCountsAgainstThePage(t *testing.T) {
+	m := newMachine(t)
+	f := selecting(t, `meta.customer == "acme"`).finder(m.Shard, m.now, byCreation)
+	fetched := 0
+	read := f.sifted(func(_ fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
+		fetched += want
+		f.sieve.RuledOut = make([]sieve.Place, want/10)
+		return nil, fsm.Place{}, true
+	})
+	if _, err := f.fill(read, fsm.Place{}, 100, never); err != nil {
+		t.Fatal(err)
+	}
+	if fetched > MaxExamined+chunk {
+		t.Errorf("one page has fetched %d instances, want about %d", fetched, MaxExamined)
+	}
+}
+
 func TestTheSieveHidesNoExcessOfCost(t *testing.T) {
 	m := newMachine(t)
 	m.do(initialise("a", map[string]string{"customer": "acme", "n": strings.Repeat("n", 4000)}))
