@@ -18,6 +18,9 @@ const (
 	asyncInstances = 100
 	asyncPace      = 10 * time.Millisecond
 	asyncSpec      = "{name: meter, model: specification, transitions: [[open, add, open]]}"
+	// New instances take over after asyncLife rounds. With long histories, the small cache of these servers would force one checkpoint
+	// after another.
+	asyncLife = 8
 )
 
 // asyncCaller is a Go client that reports steps all the time without waiting for them, so that faults hit deferred steps.
@@ -25,11 +28,11 @@ type asyncCaller struct {
 	a    *arena
 	c    *client.Client
 	stop func()
-	// rounds is how many steps each instance has taken. It may be read after stop.
+	// rounds counts the rounds, in each of which asyncInstances instances take a step. It may be read after stop.
 	rounds int
 }
 
-func asyncID(i int) string { return fmt.Sprintf("meter-%d", i) }
+func asyncID(round, i int) string { return fmt.Sprintf("meter-%d-%d", round/asyncLife, i) }
 
 func startAsyncCaller(a *arena) *asyncCaller {
 	t := a.t
@@ -39,11 +42,6 @@ func startAsyncCaller(a *arena) *asyncCaller {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	for i := range asyncInstances {
-		if err := c.InitAsync(t.Context(), "meter", asyncID(i)); err != nil {
-			t.Fatal(err)
-		}
-	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	caller := &asyncCaller{a: a, c: c, stop: func() {
@@ -58,16 +56,24 @@ func startAsyncCaller(a *arena) *asyncCaller {
 // report gives each instance a step in turn. It completes the round in which ctx ends.
 func (c *asyncCaller) report(ctx context.Context) {
 	for ctx.Err() == nil {
-		c.rounds++
-		round := client.WithData(map[string]string{"round": strconv.Itoa(c.rounds)})
 		for i := range asyncInstances {
-			if err := c.c.TransitionAsync(context.WithoutCancel(ctx), asyncID(i), "add", "open", round); err != nil {
+			if err := c.step(context.WithoutCancel(ctx), asyncID(c.rounds, i)); err != nil {
 				c.a.t.Error(err)
 				return
 			}
 			_ = signal.Sleep(ctx, asyncPace)
 		}
+		c.rounds++
 	}
+}
+
+// step begins an instance in its first round, and later sends a step with its number.
+func (c *asyncCaller) step(ctx context.Context, id string) error {
+	number := c.rounds % asyncLife
+	if number == 0 {
+		return c.c.InitAsync(ctx, "meter", id)
+	}
+	return c.c.TransitionAsync(ctx, id, "add", "open", client.WithData(map[string]string{"number": strconv.Itoa(number)}))
 }
 
 // end stops the steps, and waits for their responses.
@@ -82,23 +88,27 @@ func (c *asyncCaller) end() {
 
 // check demands that each step was applied once and in its order, and that none is accused.
 func (c *asyncCaller) check(ctx context.Context) {
+	for first := 0; first < c.rounds; first += asyncLife {
+		for i := range asyncInstances {
+			c.checkHistory(ctx, asyncID(first, i), min(asyncLife, c.rounds-first))
+		}
+	}
+}
+
+func (c *asyncCaller) checkHistory(ctx context.Context, id string, steps int) {
 	t := c.a.t
-	for i := range asyncInstances {
-		stored := 0
-		for step, err := range c.a.admin.History(ctx, asyncID(i)) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			if step.GetSeq() == 1 {
-				continue
-			}
-			stored++
-			if step.GetData()["round"] != strconv.Itoa(stored) || step.GetConformance() != "ok" {
-				t.Fatalf("%s has %v in place of round %d", asyncID(i), step, stored)
-			}
+	stored := 0
+	for step, err := range c.a.admin.History(ctx, id) {
+		if err != nil {
+			t.Fatal(err)
 		}
-		if stored != c.rounds {
-			t.Errorf("%s has %d of %d steps", asyncID(i), stored, c.rounds)
+		inOrder := stored == 0 || step.GetData()["number"] == strconv.Itoa(stored)
+		if !inOrder || step.GetConformance() != "ok" {
+			t.Fatalf("%s has %v in place of step %d", id, step, stored)
 		}
+		stored++
+	}
+	if stored != steps {
+		t.Errorf("%s has %d of %d steps", id, stored, steps)
 	}
 }
