@@ -21,6 +21,7 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	if s != nil && s.Index(f.Rule) >= 0 {
 		r, form = s.rules[s.Index(f.Rule)], s.types[f.Field]
 	}
+	f.RuleTitle = wording.Title(r.GetDescription())
 	name, within := strconv.Quote(f.Rule)+r.forKey(f.Key), spec.FormatDuration(f.Within.AsDuration())
 	switch gap := f.Withdrawn && f.Reason == noTotals; {
 	case f.Reason == MissingStep && !(f.Withdrawn && f.Kind == Unchecked):

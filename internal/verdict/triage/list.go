@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
@@ -95,6 +96,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
 	for _, d := range list {
 		describe(d)
+		d.RuleTitle = wording.Title(f.Specs[d.Spec].descriptionOf(d))
 		f.adviseRollout(d)
 		f.hideRowSteps(d)
 		ForUsers(d)

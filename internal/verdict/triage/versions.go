@@ -13,7 +13,39 @@ import (
 
 func sameRule(a, b *typesv1.Rule) bool {
 	return a.GetName() == b.GetName() && a.GetRequire() == b.GetRequire() && a.GetWithin() == b.GetWithin() && a.GetWhen() == b.GetWhen() &&
-		slices.Equal(a.GetActions(), b.GetActions()) && slices.Equal(a.GetExpect(), b.GetExpect()) && slices.Equal(a.GetPer(), b.GetPer())
+		slices.Equal(a.GetActions(), b.GetActions()) && slices.Equal(a.GetExpect(), b.GetExpect()) && slices.Equal(a.GetPer(), b.GetPer()) &&
+		slices.Equal(a.GetForEvery(), b.GetForEvery())
+}
+
+// descriptionOf returns the description of a deviation's rule, or "". The newest wording counts, unless the rule itself has changed
+// since the deviation last happened. If that version is retired, nothing tells of a change.
+func (s Spec) descriptionOf(d *spexv1.DeviationInfo) string {
+	if d.Rule == "" {
+		return ""
+	}
+	var violated *typesv1.Rule
+	for _, v := range s.Versions {
+		if v.Number == d.SpecVersion {
+			violated = v.rule(d.Rule)
+		}
+	}
+	for _, v := range s.Versions {
+		r := v.rule(d.Rule)
+		if r != nil && (violated == nil || sameRule(r, violated)) {
+			return r.GetDescription()
+		}
+	}
+	return ""
+}
+
+// rule returns the rule with a name, or nil.
+func (v *Version) rule(name string) *typesv1.Rule {
+	for _, r := range v.Definition.GetRules() {
+		if r.GetName() == name {
+			return r
+		}
+	}
+	return nil
 }
 
 // HasRule reports whether a version has a rule as it stands.

@@ -253,6 +253,13 @@ const (
 	DeviationOrder_DEVIATION_ORDER_NEWEST DeviationOrder = 1
 	// In `list`: back, open, known, fixed; then those that fail a gate, then the most frequent.
 	DeviationOrder_DEVIATION_ORDER_WORST DeviationOrder = 2
+	// The orders from here on are for `list`, and ignore states and gates, also where the limit cuts the list.
+	// By the time of the last occurrence, the latest first.
+	DeviationOrder_DEVIATION_ORDER_LAST_SEEN DeviationOrder = 3
+	// By the time of the first occurrence, the latest first.
+	DeviationOrder_DEVIATION_ORDER_FIRST_SEEN DeviationOrder = 4
+	// The most frequent first.
+	DeviationOrder_DEVIATION_ORDER_COUNT DeviationOrder = 5
 )
 
 // Enum value maps for DeviationOrder.
@@ -261,11 +268,17 @@ var (
 		0: "DEVIATION_ORDER_UNSPECIFIED",
 		1: "DEVIATION_ORDER_NEWEST",
 		2: "DEVIATION_ORDER_WORST",
+		3: "DEVIATION_ORDER_LAST_SEEN",
+		4: "DEVIATION_ORDER_FIRST_SEEN",
+		5: "DEVIATION_ORDER_COUNT",
 	}
 	DeviationOrder_value = map[string]int32{
 		"DEVIATION_ORDER_UNSPECIFIED": 0,
 		"DEVIATION_ORDER_NEWEST":      1,
 		"DEVIATION_ORDER_WORST":       2,
+		"DEVIATION_ORDER_LAST_SEEN":   3,
+		"DEVIATION_ORDER_FIRST_SEEN":  4,
+		"DEVIATION_ORDER_COUNT":       5,
 	}
 )
 
@@ -6311,7 +6324,14 @@ type ListDeviationsRequest struct {
 	// Tell findings that have settled from those that a late step is still likely to withdraw. Without it, all count at once.
 	Settling *Settling `protobuf:"bytes,1000,opt,name=settling,proto3" json:"settling,omitempty"`
 	// Also list as not checked what concerns only instances that have finished or are gone. A test or a replay wants that.
-	WithEnded     bool `protobuf:"varint,1001,opt,name=with_ended,json=withEnded,proto3" json:"with_ended,omitempty"`
+	WithEnded bool `protobuf:"varint,1001,opt,name=with_ended,json=withEnded,proto3" json:"with_ended,omitempty"`
+	// Only deviations that have each word of this text, in any case, in their id, specification, kind, title, rule's description, owner
+	// or note. Up to 256 bytes. Like states, this field and the next two change neither the summary nor its gates.
+	Search string `protobuf:"bytes,1100,opt,name=search,proto3" json:"search,omitempty"`
+	// Only deviations with this owner.
+	Owner string `protobuf:"bytes,1101,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Only deviations without an owner.
+	Unassigned    bool `protobuf:"varint,1102,opt,name=unassigned,proto3" json:"unassigned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6482,6 +6502,27 @@ func (x *ListDeviationsRequest) GetSettling() *Settling {
 func (x *ListDeviationsRequest) GetWithEnded() bool {
 	if x != nil {
 		return x.WithEnded
+	}
+	return false
+}
+
+func (x *ListDeviationsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListDeviationsRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ListDeviationsRequest) GetUnassigned() bool {
+	if x != nil {
+		return x.Unassigned
 	}
 	return false
 }
@@ -7539,7 +7580,9 @@ type DeviationInfo struct {
 	// Between nodes only: for the rule of a retired version, the names of all rules of that version.
 	RulesOfVersion []string `protobuf:"bytes,1100,rep,name=rules_of_version,json=rulesOfVersion,proto3" json:"rules_of_version,omitempty"`
 	// If it is open or back although the newest version allows it: how many instances are still at risk, and what to do. For people.
-	Advice        string `protobuf:"bytes,1104,opt,name=advice,proto3" json:"advice,omitempty"`
+	Advice string `protobuf:"bytes,1104,opt,name=advice,proto3" json:"advice,omitempty"`
+	// The first sentence of the description of its rule, if there is one. Show it to people in place of title.
+	RuleTitle     string `protobuf:"bytes,1105,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7885,6 +7928,13 @@ func (x *DeviationInfo) GetRulesOfVersion() []string {
 func (x *DeviationInfo) GetAdvice() string {
 	if x != nil {
 		return x.Advice
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetRuleTitle() string {
+	if x != nil {
+		return x.RuleTitle
 	}
 	return ""
 }
@@ -9325,7 +9375,9 @@ type ListDeviationsResponse struct {
 	// What was not checked, and is known or fixed. It fails no gate.
 	MarkedBlindSpots []*BlindSpot `protobuf:"bytes,1000,rep,name=marked_blind_spots,json=markedBlindSpots,proto3" json:"marked_blind_spots,omitempty"`
 	// By specification and reporter. They cover all time.
-	Accounts      []*Account `protobuf:"bytes,1001,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	Accounts []*Account `protobuf:"bytes,1001,rep,name=accounts,proto3" json:"accounts,omitempty"`
+	// Unset by a server of an earlier release, which ignores search, owner and unassigned.
+	Facets        *DeviationFacets `protobuf:"bytes,1100,opt,name=facets,proto3" json:"facets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9458,6 +9510,68 @@ func (x *ListDeviationsResponse) GetAccounts() []*Account {
 	return nil
 }
 
+func (x *ListDeviationsResponse) GetFacets() *DeviationFacets {
+	if x != nil {
+		return x.Facets
+	}
+	return nil
+}
+
+// DeviationFacets says what other values of a request's filters would list.
+type DeviationFacets struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many deviations fit all filters but the states, by state.
+	States map[string]uint32 `protobuf:"bytes,1,rep,name=states,proto3" json:"states,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The owners of the deviations in the summary, sorted, up to 200.
+	Owners        []string `protobuf:"bytes,2,rep,name=owners,proto3" json:"owners,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviationFacets) Reset() {
+	*x = DeviationFacets{}
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviationFacets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviationFacets) ProtoMessage() {}
+
+func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviationFacets.ProtoReflect.Descriptor instead.
+func (*DeviationFacets) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *DeviationFacets) GetStates() map[string]uint32 {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+func (x *DeviationFacets) GetOwners() []string {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
+}
+
 // RuleInfo is a rule with what it found.
 type RuleInfo struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -9474,7 +9588,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9486,7 +9600,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9499,7 +9613,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9549,7 +9663,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9561,7 +9675,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9574,7 +9688,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9614,7 +9728,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9626,7 +9740,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9639,7 +9753,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9694,7 +9808,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9706,7 +9820,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9719,7 +9833,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9769,7 +9883,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9781,7 +9895,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9794,7 +9908,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -9963,7 +10077,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9975,7 +10089,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9988,7 +10102,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -10097,7 +10211,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10109,7 +10223,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10122,7 +10236,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10224,7 +10338,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10236,7 +10350,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10249,7 +10363,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10367,7 +10481,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10379,7 +10493,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10392,7 +10506,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10440,7 +10554,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10452,7 +10566,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10465,7 +10579,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10504,7 +10618,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10516,7 +10630,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10529,7 +10643,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 type GetVersionResponse struct {
@@ -10554,7 +10668,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10566,7 +10680,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10579,7 +10693,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10672,7 +10786,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10684,7 +10798,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10697,7 +10811,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10757,7 +10871,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10769,7 +10883,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10782,7 +10896,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 type GetSettingsResponse struct {
@@ -10796,7 +10910,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10808,7 +10922,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10821,7 +10935,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10855,7 +10969,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10867,7 +10981,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10880,7 +10994,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -10945,7 +11059,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11071,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11084,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -11014,7 +11128,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11026,7 +11140,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11039,7 +11153,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -11105,7 +11219,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11117,7 +11231,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11130,7 +11244,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11169,7 +11283,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11181,7 +11295,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11194,7 +11308,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 type GetPlanResponse struct {
@@ -11221,7 +11335,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11233,7 +11347,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11246,7 +11360,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11316,7 +11430,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11328,7 +11442,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11341,7 +11455,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11371,7 +11485,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11383,7 +11497,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11396,7 +11510,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11440,7 +11554,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11452,7 +11566,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11465,7 +11579,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11500,7 +11614,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11512,7 +11626,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11525,7 +11639,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11554,7 +11668,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11566,7 +11680,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11579,7 +11693,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11607,7 +11721,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11619,7 +11733,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11632,7 +11746,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11657,7 +11771,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11669,7 +11783,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11682,7 +11796,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 type FinishUpgradeResponse struct {
@@ -11696,7 +11810,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11708,7 +11822,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11721,7 +11835,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11748,7 +11862,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11760,7 +11874,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11773,7 +11887,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11792,7 +11906,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11804,7 +11918,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11817,7 +11931,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11842,7 +11956,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11854,7 +11968,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11867,7 +11981,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -12448,7 +12562,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
 	"\x12LearnModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
-	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xe0\x05\n" +
+	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xb1\x06\n" +
 	"\x15ListDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
@@ -12474,7 +12588,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bwith_due\x18\xac\a \x01(\bR\awithDue\x12.\n" +
 	"\bsettling\x18\xe8\a \x01(\v2\x11.spex.v1.SettlingR\bsettling\x12\x1e\n" +
 	"\n" +
-	"with_ended\x18\xe9\a \x01(\bR\twithEnded\"h\n" +
+	"with_ended\x18\xe9\a \x01(\bR\twithEnded\x12\x17\n" +
+	"\x06search\x18\xcc\b \x01(\tR\x06search\x12\x15\n" +
+	"\x05owner\x18\xcd\b \x01(\tR\x05owner\x12\x1f\n" +
+	"\n" +
+	"unassigned\x18\xce\b \x01(\bR\n" +
+	"unassigned\"h\n" +
 	"\bSettling\x12?\n" +
 	"\rawait_through\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fawaitThrough\x12\x1b\n" +
 	"\tonly_time\x18\x02 \x01(\bR\bonlyTime\"\xe8\x01\n" +
@@ -12581,7 +12700,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xee\x0e\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\x8e\x0f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -12632,7 +12751,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x16unsettled_consequences\x18\xeb\a \x01(\x04R\x15unsettledConsequences\x12G\n" +
 	"\x11last_settled_time\x18\xec\a \x01(\v2\x1a.google.protobuf.TimestampR\x0flastSettledTime\x12)\n" +
 	"\x10rules_of_version\x18\xcc\b \x03(\tR\x0erulesOfVersion\x12\x17\n" +
-	"\x06advice\x18\xd0\b \x01(\tR\x06advice\"\x87\x01\n" +
+	"\x06advice\x18\xd0\b \x01(\tR\x06advice\x12\x1e\n" +
+	"\n" +
+	"rule_title\x18\xd1\b \x01(\tR\truleTitle\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -12758,7 +12879,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05lines\x18\x06 \x03(\v2\x12.spex.v1.GraphLineR\x05lines\x12\x14\n" +
 	"\x05total\x18\a \x01(\rR\x05total\x12\x14\n" +
 	"\x05shown\x18\b \x01(\rR\x05shown\x12\x14\n" +
-	"\x05share\x18\t \x01(\x01R\x05share\"\xb7\x05\n" +
+	"\x05share\x18\t \x01(\x01R\x05share\"\xea\x05\n" +
 	"\x16ListDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +
@@ -12776,7 +12897,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"blindSpots\x12+\n" +
 	"\aperiods\x18\x89\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\x12A\n" +
 	"\x12marked_blind_spots\x18\xe8\a \x03(\v2\x12.spex.v1.BlindSpotR\x10markedBlindSpots\x12-\n" +
-	"\baccounts\x18\xe9\a \x03(\v2\x10.spex.v1.AccountR\baccounts\"\xd8\x01\n" +
+	"\baccounts\x18\xe9\a \x03(\v2\x10.spex.v1.AccountR\baccounts\x121\n" +
+	"\x06facets\x18\xcc\b \x01(\v2\x18.spex.v1.DeviationFacetsR\x06facets\"\xa2\x01\n" +
+	"\x0fDeviationFacets\x12<\n" +
+	"\x06states\x18\x01 \x03(\v2$.spex.v1.DeviationFacets.StatesEntryR\x06states\x12\x16\n" +
+	"\x06owners\x18\x02 \x03(\tR\x06owners\x1a9\n" +
+	"\vStatesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xd8\x01\n" +
 	"\bRuleInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12'\n" +
@@ -13005,11 +13133,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"ImportMode\x12\x1b\n" +
 	"\x17IMPORT_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11IMPORT_MODE_MERGE\x10\x01\x12\x17\n" +
-	"\x13IMPORT_MODE_REPLACE\x10\x02*h\n" +
+	"\x13IMPORT_MODE_REPLACE\x10\x02*\xc2\x01\n" +
 	"\x0eDeviationOrder\x12\x1f\n" +
 	"\x1bDEVIATION_ORDER_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16DEVIATION_ORDER_NEWEST\x10\x01\x12\x19\n" +
-	"\x15DEVIATION_ORDER_WORST\x10\x02*W\n" +
+	"\x15DEVIATION_ORDER_WORST\x10\x02\x12\x1d\n" +
+	"\x19DEVIATION_ORDER_LAST_SEEN\x10\x03\x12\x1e\n" +
+	"\x1aDEVIATION_ORDER_FIRST_SEEN\x10\x04\x12\x19\n" +
+	"\x15DEVIATION_ORDER_COUNT\x10\x05*W\n" +
 	"\tGraphView\x12\x1a\n" +
 	"\x16GRAPH_VIEW_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fGRAPH_VIEW_MAIN\x10\x01\x12\x19\n" +
@@ -13096,7 +13227,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 130)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 132)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -13194,122 +13325,124 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*GraphAction)(nil),                  // 93: spex.v1.GraphAction
 	(*GetGraphResponse)(nil),             // 94: spex.v1.GetGraphResponse
 	(*ListDeviationsResponse)(nil),       // 95: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 96: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 97: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 98: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 99: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 100: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 101: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 102: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 103: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 104: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 105: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 106: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 107: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 108: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 109: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 110: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 111: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 112: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 113: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 114: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 115: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 116: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 117: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 118: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 119: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 120: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 121: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 122: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 123: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 124: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 125: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 126: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 127: spex.v1.NotificationTest
-	nil,                                  // 128: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 129: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 130: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 131: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 132: spex.v1.HeldStep.DataEntry
-	nil,                                  // 133: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 134: spex.v1.Instance.MetaEntry
-	nil,                                  // 135: spex.v1.Step.DataEntry
-	nil,                                  // 136: spex.v1.Checked.OverdueEntry
-	nil,                                  // 137: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 138: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 139: spex.v1.Account.CameAgainEntry
-	(*timestamppb.Timestamp)(nil),        // 140: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 141: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 142: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 143: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 144: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 145: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 146: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 147: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 148: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 149: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 150: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 151: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 152: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 153: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 154: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 155: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 156: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 157: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 158: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 159: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 160: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 161: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 162: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 163: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 164: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 165: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 166: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 167: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 168: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 169: spex.types.v1.Notifications
+	(*DeviationFacets)(nil),              // 96: spex.v1.DeviationFacets
+	(*RuleInfo)(nil),                     // 97: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 98: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 99: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 100: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 101: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 102: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 103: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 104: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 105: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 106: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 107: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 108: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 109: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 110: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 111: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 112: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 113: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 114: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 115: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 116: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 117: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 118: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 119: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 120: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 121: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 122: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 123: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 124: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 125: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 126: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 127: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 128: spex.v1.NotificationTest
+	nil,                                  // 129: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 130: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 131: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 132: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 133: spex.v1.HeldStep.DataEntry
+	nil,                                  // 134: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 135: spex.v1.Instance.MetaEntry
+	nil,                                  // 136: spex.v1.Step.DataEntry
+	nil,                                  // 137: spex.v1.Checked.OverdueEntry
+	nil,                                  // 138: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 139: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 140: spex.v1.Account.CameAgainEntry
+	nil,                                  // 141: spex.v1.DeviationFacets.StatesEntry
+	(*timestamppb.Timestamp)(nil),        // 142: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 143: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 144: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 145: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 146: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 147: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 148: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 149: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 150: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 151: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 152: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 153: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 154: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 155: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 156: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 157: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 158: spex.types.v1.ErrorDetail
+	(*v1.Revision)(nil),                  // 159: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 160: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 161: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 162: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 163: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 164: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 165: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 166: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 167: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 168: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 169: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 170: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 171: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	128, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	140, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	141, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	129, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	140, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	130, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	140, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	142, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	131, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	143, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	144, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	145, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	141, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	146, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	140, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	140, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	140, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	132, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	141, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	140, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	140, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	140, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	147, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	148, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	149, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	150, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	133, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	129, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	142, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	143, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	130, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	142, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	131, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	142, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	144, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	132, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	145, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	146, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	147, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	143, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	148, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	142, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	142, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	142, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	133, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	143, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	142, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	142, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	142, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	149, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	150, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	151, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	152, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	134, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	33,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	151, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	152, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	153, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	154, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	155, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	153, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	154, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	155, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	156, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	157, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	140, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	142, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	156, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	158, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -13320,36 +13453,36 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	156, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	158, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	42,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
 	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	134, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	140, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	140, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	140, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	150, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	140, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	140, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	135, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	142, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	142, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	142, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	152, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	142, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	142, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	32,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	142, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	140, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	144, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	142, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	140, // 67: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	140, // 68: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	140, // 69: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	148, // 70: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	149, // 71: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	150, // 72: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	151, // 73: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	135, // 74: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	152, // 75: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	154, // 76: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	157, // 77: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	141, // 78: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	146, // 79: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	142, // 67: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	142, // 68: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	142, // 69: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	150, // 70: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	151, // 71: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	152, // 72: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	153, // 73: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	136, // 74: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	154, // 75: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	156, // 76: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	159, // 77: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	143, // 78: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	148, // 79: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
 	34,  // 80: spex.v1.Step.fold:type_name -> spex.v1.Fold
 	31,  // 81: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 82: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
@@ -13363,121 +13496,121 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 90: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 91: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 92: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	156, // 93: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	158, // 93: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	31,  // 94: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	39,  // 95: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 96: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	140, // 97: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	142, // 97: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	39,  // 98: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	158, // 99: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	159, // 100: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	160, // 101: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	160, // 102: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	160, // 103: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	160, // 104: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	160, // 99: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	161, // 100: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	162, // 101: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	162, // 102: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	162, // 103: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	162, // 104: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 105: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	140, // 106: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	142, // 106: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	55,  // 107: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	159, // 108: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	161, // 108: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
 	50,  // 109: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	158, // 110: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	160, // 110: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	55,  // 111: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	39,  // 112: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	55,  // 113: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	160, // 114: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	162, // 114: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	59,  // 115: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	61,  // 116: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	39,  // 117: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	140, // 118: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	140, // 119: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	142, // 118: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	142, // 119: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	60,  // 120: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	60,  // 121: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	140, // 122: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	160, // 123: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	160, // 124: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	142, // 122: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	162, // 123: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	162, // 124: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 125: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	63,  // 126: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 127: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	55,  // 128: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	160, // 129: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	162, // 129: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	63,  // 130: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	55,  // 131: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	160, // 132: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	162, // 132: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	55,  // 133: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 134: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	160, // 135: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	162, // 135: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 136: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	140, // 137: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	140, // 138: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	142, // 137: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	142, // 138: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
 	72,  // 139: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
 	70,  // 140: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	140, // 141: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	140, // 142: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	140, // 143: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	140, // 144: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	161, // 145: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	140, // 146: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	140, // 147: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	140, // 148: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	140, // 149: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	136, // 150: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	140, // 151: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	142, // 141: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	142, // 142: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	142, // 143: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	142, // 144: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	163, // 145: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	142, // 146: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	142, // 147: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	142, // 148: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	142, // 149: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	137, // 150: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	142, // 151: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
 	71,  // 152: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	140, // 153: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	142, // 153: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
 	73,  // 154: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
 	71,  // 155: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	140, // 156: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	137, // 157: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	138, // 158: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	139, // 159: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	160, // 160: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	148, // 161: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	140, // 162: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	140, // 163: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	162, // 164: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	142, // 156: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	138, // 157: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	139, // 158: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	140, // 159: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	162, // 160: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	150, // 161: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	142, // 162: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	142, // 163: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	164, // 164: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
 	79,  // 165: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	150, // 166: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	152, // 166: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
 	71,  // 167: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
 	59,  // 168: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	140, // 169: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	140, // 170: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	163, // 171: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	140, // 172: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	142, // 169: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	142, // 170: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	165, // 171: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	142, // 172: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
 	73,  // 173: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	147, // 174: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	140, // 175: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	140, // 176: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	140, // 177: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	160, // 178: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	140, // 179: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	149, // 174: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	142, // 175: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	142, // 176: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	142, // 177: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	162, // 178: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	142, // 179: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
 	55,  // 180: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
 	81,  // 181: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
 	81,  // 182: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	160, // 183: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	162, // 183: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
 	55,  // 184: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	160, // 185: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	164, // 186: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	140, // 187: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	140, // 188: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	140, // 189: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	160, // 190: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	162, // 185: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	166, // 186: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	142, // 187: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	142, // 188: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	142, // 189: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	162, // 190: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
 	55,  // 191: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
 	86,  // 192: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
 	88,  // 193: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
 	89,  // 194: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	160, // 195: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	140, // 196: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	140, // 197: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	162, // 195: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	142, // 196: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	142, // 197: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
 	5,   // 198: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	160, // 199: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	162, // 199: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
 	6,   // 200: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
 	93,  // 201: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
 	91,  // 202: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
 	92,  // 203: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
 	78,  // 204: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
 	39,  // 205: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	98,  // 206: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	96,  // 207: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	99,  // 206: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	97,  // 207: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
 	78,  // 208: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
 	77,  // 209: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
 	74,  // 210: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
@@ -13485,119 +13618,121 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	72,  // 212: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
 	75,  // 213: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
 	76,  // 214: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	165, // 215: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	166, // 216: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	97,  // 217: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	140, // 218: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	152, // 219: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	140, // 220: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	161, // 221: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	167, // 222: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	168, // 223: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 224: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	169, // 225: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	101, // 226: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	100, // 227: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	102, // 228: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	102, // 229: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	140, // 230: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	104, // 231: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	105, // 232: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	140, // 233: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	161, // 234: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	161, // 235: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	108, // 236: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	108, // 237: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	161, // 238: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	161, // 239: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	108, // 240: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 241: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	161, // 242: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	113, // 243: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	113, // 244: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	113, // 245: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	114, // 246: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	105, // 247: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 248: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	161, // 249: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	127, // 250: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 251: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 252: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 253: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 254: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 255: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	36,  // 256: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	38,  // 257: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	41,  // 258: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 259: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	43,  // 260: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 261: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 262: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	45,  // 263: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	47,  // 264: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	49,  // 265: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	52,  // 266: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	54,  // 267: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	57,  // 268: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	62,  // 269: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	65,  // 270: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	67,  // 271: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	69,  // 272: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	80,  // 273: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	83,  // 274: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	85,  // 275: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	90,  // 276: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	99,  // 277: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	106, // 278: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	109, // 279: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	111, // 280: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	115, // 281: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	117, // 282: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	119, // 283: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	121, // 284: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	123, // 285: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	125, // 286: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 287: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 288: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 289: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 290: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	35,  // 291: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	37,  // 292: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	40,  // 293: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	42,  // 294: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 295: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	44,  // 296: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 297: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 298: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	46,  // 299: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	48,  // 300: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	51,  // 301: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	53,  // 302: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	56,  // 303: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	58,  // 304: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	64,  // 305: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	66,  // 306: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	68,  // 307: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	95,  // 308: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	82,  // 309: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	84,  // 310: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	87,  // 311: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	94,  // 312: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	103, // 313: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	107, // 314: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	110, // 315: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	112, // 316: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	116, // 317: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	118, // 318: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	120, // 319: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	122, // 320: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	124, // 321: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	126, // 322: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	287, // [287:323] is the sub-list for method output_type
-	251, // [251:287] is the sub-list for method input_type
-	251, // [251:251] is the sub-list for extension type_name
-	251, // [251:251] is the sub-list for extension extendee
-	0,   // [0:251] is the sub-list for field type_name
+	96,  // 215: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	141, // 216: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	167, // 217: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	168, // 218: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	98,  // 219: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	142, // 220: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	154, // 221: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	142, // 222: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	163, // 223: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	169, // 224: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	170, // 225: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 226: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	171, // 227: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	102, // 228: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	101, // 229: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	103, // 230: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	103, // 231: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	142, // 232: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	105, // 233: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	106, // 234: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	142, // 235: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	163, // 236: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	163, // 237: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	109, // 238: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	109, // 239: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	163, // 240: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	163, // 241: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	109, // 242: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 243: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	163, // 244: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	114, // 245: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	114, // 246: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	114, // 247: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	115, // 248: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	106, // 249: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 250: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	163, // 251: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	128, // 252: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 253: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 254: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 255: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 256: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 257: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	36,  // 258: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	38,  // 259: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	41,  // 260: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 261: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	43,  // 262: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 263: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 264: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	45,  // 265: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	47,  // 266: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	49,  // 267: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	52,  // 268: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	54,  // 269: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	57,  // 270: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	62,  // 271: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	65,  // 272: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	67,  // 273: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	69,  // 274: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	80,  // 275: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	83,  // 276: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	85,  // 277: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	90,  // 278: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	100, // 279: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	107, // 280: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	110, // 281: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	112, // 282: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	116, // 283: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	118, // 284: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	120, // 285: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	122, // 286: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	124, // 287: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	126, // 288: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 289: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 290: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 291: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 292: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	35,  // 293: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	37,  // 294: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	40,  // 295: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	42,  // 296: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 297: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	44,  // 298: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 299: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 300: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	46,  // 301: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	48,  // 302: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	51,  // 303: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	53,  // 304: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	56,  // 305: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	58,  // 306: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	64,  // 307: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	66,  // 308: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	68,  // 309: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	95,  // 310: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	82,  // 311: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	84,  // 312: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	87,  // 313: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	94,  // 314: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	104, // 315: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	108, // 316: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	111, // 317: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	113, // 318: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	117, // 319: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	119, // 320: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	121, // 321: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	123, // 322: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	125, // 323: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	127, // 324: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	289, // [289:325] is the sub-list for method output_type
+	253, // [253:289] is the sub-list for method input_type
+	253, // [253:253] is the sub-list for extension type_name
+	253, // [253:253] is the sub-list for extension extendee
+	0,   // [0:253] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13627,16 +13762,16 @@ func file_spex_v1_spex_proto_init() {
 	file_spex_v1_spex_proto_msgTypes[45].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[64].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[72].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[92].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[101].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[109].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[93].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[102].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[110].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   130,
+			NumMessages:   132,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

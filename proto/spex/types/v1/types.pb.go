@@ -2379,8 +2379,10 @@ type Finding struct {
 	// For RULE_BROKEN by a rule with for_every: up to 20 of the keys that fail, and how many more do. values belongs to the first.
 	FailedKeys     []*FailedKey `protobuf:"bytes,720,rep,name=failed_keys,json=failedKeys,proto3" json:"failed_keys,omitempty"`
 	MoreFailedKeys uint32       `protobuf:"varint,721,opt,name=more_failed_keys,json=moreFailedKeys,proto3" json:"more_failed_keys,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The first sentence of the description of the rule, if there is one. It is not stored.
+	RuleTitle     string `protobuf:"bytes,722,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
@@ -2565,6 +2567,13 @@ func (x *Finding) GetMoreFailedKeys() uint32 {
 		return x.MoreFailedKeys
 	}
 	return 0
+}
+
+func (x *Finding) GetRuleTitle() string {
+	if x != nil {
+		return x.RuleTitle
+	}
+	return ""
 }
 
 // FailedKey is a key for which a rule with for_every is false.
@@ -4548,7 +4557,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x92\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xb2\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -4574,7 +4583,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06in_gap\x18\xc7\x05 \x01(\bR\x05inGap\x12:\n" +
 	"\vfailed_keys\x18\xd0\x05 \x03(\v2\x18.spex.types.v1.FailedKeyR\n" +
 	"failedKeys\x12)\n" +
-	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\"#\n" +
+	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\x12\x1e\n" +
+	"\n" +
+	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\"#\n" +
 	"\tFailedKey\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x01\n" +
 	"\bRevision\x12.\n" +

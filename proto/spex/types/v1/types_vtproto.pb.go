@@ -169,6 +169,15 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.RuleTitle) > 0 {
+		i -= len(m.RuleTitle)
+		copy(dAtA[i:], m.RuleTitle)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.RuleTitle)))
+		i--
+		dAtA[i] = 0x2d
+		i--
+		dAtA[i] = 0x92
+	}
 	if m.MoreFailedKeys != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MoreFailedKeys))
 		i--
@@ -1635,6 +1644,10 @@ func (m *Finding) SizeVT() (n int) {
 	if m.MoreFailedKeys != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.MoreFailedKeys))
 	}
+	l = len(m.RuleTitle)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2994,6 +3007,38 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 722:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RuleTitle", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.RuleTitle = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
