@@ -119,7 +119,7 @@ func CheckDeviations(r *spexv1.ListDeviationsRequest) error {
 	c.count("limit", &r.Limit, DefaultDeviations, MaxDeviations)
 	c.count("occurrences", &r.Occurrences, 0, MaxOccurrences)
 	if _, known := spexv1.DeviationOrder_name[int32(r.Order)]; !known {
-		c.add(Malformed("order", fmt.Sprintf("has the unknown value %d", int32(r.Order)), "use NEWEST (1) or WORST (2), or leave it out"))
+		c.add(Malformed("order", fmt.Sprintf("has the unknown value %d", int32(r.Order)), "use NEWEST (1), WORST (2), LAST_SEEN (3), FIRST_SEEN (4) or COUNT (5), or leave it out"))
 	}
 	if r.Spec == "" && (r.SpecVersion != 0 || r.Transition != nil || r.Occurrences != 0 && len(r.Ids) == 0) {
 		c.add(Malformed("spec", "is empty", "name the specification: spec_version, transition and occurrences are about one"))

@@ -15,6 +15,9 @@ import (
 // MaxDeviationIDs bounds the ids of deviations in one request.
 const MaxDeviationIDs = 100
 
+// maxSearchBytes bounds the text of a search among deviations.
+const maxSearchBytes = 256
+
 // CheckMark checks a MarkDeviations request in the same way as CheckInit.
 func CheckMark(r *spexv1.MarkDeviationsRequest) error {
 	var c checks
@@ -52,6 +55,15 @@ func (c *checks) listSelection(r *spexv1.ListDeviationsRequest) {
 	c.deviationIDs(r.Ids)
 	c.oneOf("states", r.States, triage.States())
 	c.oneOf("kinds", r.Kinds, triage.Kinds())
+	if len(r.Search) > maxSearchBytes {
+		c.add(OverLimit("search", fmt.Sprintf("has %d bytes, the limit is %d", len(r.Search), maxSearchBytes), "use fewer words"))
+	}
+	if r.Owner != "" {
+		c.remark("owner", r.Owner, MaxOwnerBytes, "name the owner as the list shows it")
+	}
+	if r.Owner != "" && r.Unassigned {
+		c.add(Malformed("unassigned", "is set together with an owner", "leave out one of them"))
+	}
 	c.moment("since", r.Since)
 	c.moment("until", r.Until)
 	if r.Since != nil && r.Until != nil && r.Until.AsTime().Before(r.Since.AsTime()) {

@@ -46,6 +46,8 @@ func (l *life) comparePages(namespace string) {
 		{Limit: 9, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST, OnlyList: true, Settling: settle.AwaitNone()},
 		{Limit: 2, Kinds: []string{triage.RuleBroken, triage.Timeout}, Since: timestamppb.New(l.now.Add(-time.Hour))},
 		{Limit: 4, States: []string{triage.Back, triage.Fixed}, OnlyList: true},
+		{Limit: 3, Order: spexv1.DeviationOrder_DEVIATION_ORDER_LAST_SEEN, Unassigned: true, OnlyList: true},
+		{Limit: 2, Order: spexv1.DeviationOrder_DEVIATION_ORDER_FIRST_SEEN, Search: "rule", OnlyList: true},
 	} {
 		req.Namespace = namespace
 		earlier = uint32(i % 2)

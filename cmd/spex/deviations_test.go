@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -95,5 +96,48 @@ func TestWhatFailsABuild(t *testing.T) {
 		if said := sh.stdout.String() + sh.stderr.String(); code != tc.code || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: exit %d:\n%s", name, code, said)
 		}
+	}
+}
+
+func TestSearchAndSortDeviations(t *testing.T) {
+	s := serverWithOrders(t)
+	sh := newShell(s)
+	for i, action := range []string{"steal", "steal", "lose"} {
+		id := fmt.Sprint("o-", i)
+		sh.mustRun(t, cli.ExitOK, "instance", "init", "order", id)
+		sh.run(t, "instance", "transition", id, action)
+	}
+	// listed returns the actions in the list. No filter may make the gate pass.
+	listed := func(flags ...string) (ids []string, actions string) {
+		sh := newShell(s)
+		sh.mustRun(t, cli.ExitNo, append([]string{"deviations", "-o", "json", "--fail-on-deviation"}, flags...)...)
+		var list []struct {
+			ID         string
+			Transition struct{ Action string }
+		}
+		if err := json.Unmarshal([]byte(sh.stdout.String()), &list); err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range list {
+			ids = append(ids, d.ID)
+			actions += " " + d.Transition.Action
+		}
+		return ids, strings.TrimSpace(actions)
+	}
+	ids, _ := listed()
+	sh.mustRun(t, cli.ExitOK, "deviations", "assign", "web", ids[0])
+	earlier := newShell(withFault(t, s, listing(nil, nil)))
+	for flag, want := range map[string]string{
+		"--search=LOS": "lose", "--search=nothing": "", "--owner=web": "steal", "--unassigned": "lose", "--sort=last": "lose steal", "--sort=count": "steal lose",
+	} {
+		if _, got := listed(flag); got != want {
+			t.Errorf("%s lists %q, want %q", flag, got, want)
+		}
+		if code := earlier.run(t, "deviations", flag); code == cli.ExitOK || !strings.Contains(earlier.stderr.String(), "earlier release") {
+			t.Errorf("%s with a server that ignores it: exit %d: %s", flag, code, earlier.stderr.String())
+		}
+	}
+	for _, flags := range []string{"--sort=best", "--owner=web --unassigned", "--search=" + strings.Repeat("a", 257), "--owner=" + strings.Repeat("a", 257)} {
+		sh.mustRun(t, cli.ExitUsage, strings.Fields("deviations "+flags)...)
 	}
 }

@@ -80,6 +80,9 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 		decision := &statev1.Decision{
 			Namespace: req.GetNamespace(), Spec: d.GetSpec(), Id: d.GetId(), State: req.GetState(), Owner: req.GetOwner(), Note: req.GetNote(), Until: api.UnixNanos(req.GetUntil()),
 		}
+		if keepsOwners(req) {
+			decision.Owner = d.GetTriage().GetOwner()
+		}
 		decision.SeenCount, decision.SeenTime = triage.Seen(d)
 		if len(before.GetFailures()) > 0 && decision.SeenTime != 0 { // what the silent shards have must not seem to have come back
 			decision.SeenCount, decision.SeenTime = triage.Uncounted, max(decision.SeenTime, asked)
@@ -101,6 +104,10 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 	return resp, nil
 }
 
+func keepsOwners(req *spexv1.MarkDeviationsRequest) bool {
+	return req.GetKeepOwners() && req.GetOwner() == "" && !req.GetAssign()
+}
+
 // changesNothing reports whether a deviation is as a request wants it.
 func changesNothing(req *spexv1.MarkDeviationsRequest, d *spexv1.DeviationInfo) bool {
 	t := d.GetTriage()
@@ -109,7 +116,7 @@ func changesNothing(req *spexv1.MarkDeviationsRequest, d *spexv1.DeviationInfo) 
 	}
 	ended := d.GetState() == triage.Fixed && t == nil // a list of the past still has such a blind spot
 	sameState := !ended && d.GetState() == req.GetState()
-	sameOwner := t.GetOwner() == req.GetOwner() || req.GetOwner() == "" && t.GetAssignedTime() != nil
+	sameOwner := keepsOwners(req) || t.GetOwner() == req.GetOwner() || req.GetOwner() == "" && t.GetAssignedTime() != nil
 	sameTerms := t.GetNote() == req.GetNote() && t.GetRelease() == req.GetRelease() && proto.Equal(t.GetUntil(), req.GetUntil())
 	return sameState && sameOwner && sameTerms
 }

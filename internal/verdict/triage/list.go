@@ -82,14 +82,15 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	resp.Accounts = sumAccounts(f.Accounts)
 	resp.Summary = f.summary(resp, req, list)
 	f.addRollouts(resp)
+	for _, r := range f.Rules {
+		r.RuleTitle = wording.Title(r.GetRule().GetDescription())
+	}
 
-	list = slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
-		return req.GetUnreviewed() && !unsettled(d) || len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), d.State)
-	})
-	// A list that is cut still shows why a gate fails.
+	list, resp.Facets = f.filter(req, list)
+	// A list that is cut still shows why a gate fails, unless it is sorted by one column.
 	if limit := int(req.GetLimit()); len(list) > limit {
 		slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int {
-			return cmp.Or(first(a.Fails, b.Fails), order(req.GetOrder(), a, b))
+			return cmp.Or(byColumn(req.GetOrder(), a, b), first(a.Fails, b.Fails), order(req.GetOrder(), a, b))
 		})
 		list, resp.ListTruncated = list[:limit], true
 	}
@@ -223,8 +224,21 @@ var ranks = map[string]int{Step: 0, Unlisted: 1, RuleBroken: 2, RuleOverdue: 2, 
 
 var stateRanks = map[string]int{Back: 0, Open: 1, Known: 2, Fixed: 3}
 
+// byColumn compares by the one value that an order names. It returns 0 for the other orders.
+func byColumn(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
+	switch o {
+	case spexv1.DeviationOrder_DEVIATION_ORDER_LAST_SEEN:
+		return cmp.Compare(lastAt(b), lastAt(a))
+	case spexv1.DeviationOrder_DEVIATION_ORDER_FIRST_SEEN:
+		return cmp.Compare(FirstAt(b), FirstAt(a))
+	case spexv1.DeviationOrder_DEVIATION_ORDER_COUNT:
+		return cmp.Compare(b.Count, a.Count)
+	}
+	return 0
+}
+
 func order(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
-	c := first(a.State == Back, b.State == Back)
+	c := cmp.Or(byColumn(o, a, b), first(a.State == Back, b.State == Back))
 	switch o {
 	case spexv1.DeviationOrder_DEVIATION_ORDER_WORST:
 		c = cmp.Or(stateRanks[a.State]-stateRanks[b.State], first(a.Fails, b.Fails), cmp.Compare(b.Count, a.Count))

@@ -9581,7 +9581,9 @@ type RuleInfo struct {
 	Counts      *v1.RuleCounts         `protobuf:"bytes,4,opt,name=counts,proto3" json:"counts,omitempty"`
 	// The newest findings that the reports still have and that were not withdrawn, the newest first. Of violations and of unchecked
 	// steps there are as many each as the request asks occurrences, and at least one.
-	Occurrences   []*RuleOccurrence `protobuf:"bytes,5,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
+	Occurrences []*RuleOccurrence `protobuf:"bytes,5,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
+	// The first sentence of the description of the rule, if there is one.
+	RuleTitle     string `protobuf:"bytes,1100,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9649,6 +9651,13 @@ func (x *RuleInfo) GetOccurrences() []*RuleOccurrence {
 		return x.Occurrences
 	}
 	return nil
+}
+
+func (x *RuleInfo) GetRuleTitle() string {
+	if x != nil {
+		return x.RuleTitle
+	}
+	return ""
 }
 
 // RuleOccurrence is a finding with its instance.
@@ -12904,13 +12913,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06owners\x18\x02 \x03(\tR\x06owners\x1a9\n" +
 	"\vStatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xd8\x01\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xf8\x01\n" +
 	"\bRuleInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12'\n" +
 	"\x04rule\x18\x03 \x01(\v2\x13.spex.types.v1.RuleR\x04rule\x121\n" +
 	"\x06counts\x18\x04 \x01(\v2\x19.spex.types.v1.RuleCountsR\x06counts\x129\n" +
-	"\voccurrences\x18\x05 \x03(\v2\x17.spex.v1.RuleOccurrenceR\voccurrences\"\x8e\x01\n" +
+	"\voccurrences\x18\x05 \x03(\v2\x17.spex.v1.RuleOccurrenceR\voccurrences\x12\x1e\n" +
+	"\n" +
+	"rule_title\x18\xcc\b \x01(\tR\truleTitle\"\x8e\x01\n" +
 	"\x0eRuleOccurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +

@@ -38,7 +38,9 @@ type MarkDeviationsRequest struct {
 	// This field and the next need feature level 10.
 	Release string `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`
 	// Only set the owner, or remove it if owner is empty. The request has no state, and the deviations keep theirs.
-	Assign        bool `protobuf:"varint,8,opt,name=assign,proto3" json:"assign,omitempty"`
+	Assign bool `protobuf:"varint,8,opt,name=assign,proto3" json:"assign,omitempty"`
+	// With a state and no owner: each deviation keeps its owner. Without this field, only an owner that was assigned stays.
+	KeepOwners    bool `protobuf:"varint,9,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +131,13 @@ func (x *MarkDeviationsRequest) GetAssign() bool {
 	return false
 }
 
+func (x *MarkDeviationsRequest) GetKeepOwners() bool {
+	if x != nil {
+		return x.KeepOwners
+	}
+	return false
+}
+
 type MarkDeviationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The deviations in their new state.
@@ -204,7 +213,7 @@ var File_spex_v1_triage_proto protoreflect.FileDescriptor
 
 const file_spex_v1_triage_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/triage.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"\xeb\x01\n" +
+	"\x14spex/v1/triage.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"\x8c\x02\n" +
 	"\x15MarkDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x14\n" +
@@ -213,7 +222,9 @@ const file_spex_v1_triage_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x120\n" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x18\n" +
 	"\arelease\x18\a \x01(\tR\arelease\x12\x16\n" +
-	"\x06assign\x18\b \x01(\bR\x06assign\"\xc4\x01\n" +
+	"\x06assign\x18\b \x01(\bR\x06assign\x12\x1f\n" +
+	"\vkeep_owners\x18\t \x01(\bR\n" +
+	"keepOwners\"\xc4\x01\n" +
 	"\x16MarkDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,9 +24,19 @@ import (
 // shownOccurrences is how many instances of one deviation the command shows.
 const shownOccurrences = 20
 
+// deviationOrders has the values of --sort.
+var deviationOrders = map[string]spexv1.DeviationOrder{
+	"worst": spexv1.DeviationOrder_DEVIATION_ORDER_WORST,
+	"last":  spexv1.DeviationOrder_DEVIATION_ORDER_LAST_SEEN,
+	"first": spexv1.DeviationOrder_DEVIATION_ORDER_FIRST_SEEN,
+	"count": spexv1.DeviationOrder_DEVIATION_ORDER_COUNT,
+}
+
 // deviationsFlags are the flags of spex deviations.
 type deviationsFlags struct {
 	spec, since, until  string
+	search, owner, sort string
+	unassigned          bool
 	states, kinds       []string
 	limit               int
 	unreviewed, summary bool
@@ -54,9 +66,10 @@ with what its instances have in common.
 --fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
 specification accepts it. It also fails if nothing was checked, or if a source is not read.
 --fail-on-unchecked fails for anything that was not checked, unless that is known or fixed.
---state, --unreviewed and --limit change neither.`,
+--search, --owner, --unassigned, --state, --unreviewed and --limit change neither.`,
 		Example: `  spex deviations
   spex deviations --state open,back --kind rule_broken --since 24h
+  spex deviations --search refund --owner payments --sort last
   spex deviations --spec order --fail-on-deviation --fail-on-unchecked
   spex deviations 3f2a91c07e`,
 		Args: cli.RangeArgs(0, "DEVIATION"),
@@ -71,15 +84,19 @@ specification accepts it. It also fails if nothing was checked, or if a source i
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.spec, "spec", "", "only deviations of this specification")
+	flags.StringVar(&f.search, "search", "", "only deviations with these `words` in their title, description, specification, owner or note")
+	flags.StringVar(&f.owner, "owner", "", "only deviations of this owner")
+	flags.BoolVar(&f.unassigned, "unassigned", false, "only deviations without an owner")
+	flags.StringVar(&f.sort, "sort", "", "`order` of the list: worst, last (seen), first (seen) or count")
 	flags.StringSliceVar(&f.states, "state", nil, "only these `states`: back, open, known, fixed")
 	flags.StringSliceVar(&f.kinds, "kind", nil, "only these `kinds`: step, rule_broken, rule_overdue, timeout, lost, unlisted")
 	flags.StringVar(&f.since, "since", "", "only what the cluster received from this `time` on: 24h, 7d, 2026-12-01 or 2026-12-01T18:00:00Z; the counts still cover all time")
 	flags.StringVar(&f.until, "until", "", "only what the cluster received up to this `time`")
-	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; those that fail a gate stay")
+	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; without --sort, those that fail a gate stay")
 	f.gates.Flags(cmd)
 	flags.BoolVar(&f.unreviewed, "unreviewed", false, "the same as --state open,back")
 	flags.BoolVar(&f.summary, "summary", false, "also show how much of each reporter's input was judged, ignored and unchecked; with -o json, print an object that also has what was checked, and what was not")
-	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds()} {
+	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds(), "sort": slices.Sorted(maps.Keys(deviationOrders))} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)) // the flags exist
 	}
 	cmd.AddCommand(newMarkCommand(a), newAssignCommand(a), newAffectedCommand(a))
@@ -90,11 +107,20 @@ func (f deviationsFlags) request(ids []string, a *cli.App) (req *spexv1.ListDevi
 	if f.limit < 1 || f.limit > api.MaxDeviations {
 		return nil, cli.Usagef("--limit must be from 1 to %d", api.MaxDeviations)
 	}
-	req = &spexv1.ListDeviationsRequest{Spec: f.spec, Ids: ids, States: f.states, Kinds: f.kinds, Limit: uint32(f.limit), Unreviewed: f.unreviewed}
+	req = &spexv1.ListDeviationsRequest{
+		Spec: f.spec, Ids: ids, States: f.states, Kinds: f.kinds, Limit: uint32(f.limit), Unreviewed: f.unreviewed,
+		Search: f.search, Owner: f.owner, Unassigned: f.unassigned,
+	}
 	if len(ids) > 0 {
 		req.Occurrences = shownOccurrences
 	}
-	if a.Options.Output != cli.OutputJSON { // programs rely on the order by count
+	order, known := deviationOrders[f.sort]
+	switch {
+	case known:
+		req.Order = order
+	case f.sort != "":
+		return nil, cli.Usagef("--sort must be worst, last, first or count")
+	case a.Options.Output != cli.OutputJSON: // programs rely on the order by count
 		req.Order = spexv1.DeviationOrder_DEVIATION_ORDER_WORST
 	}
 	return req, f.setRange(req, a.Now()) // so that a mistake shows without a server; list sets it by the cluster's clock
@@ -163,7 +189,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 		list[0].Diagnosis = diagnosisToJSON(diagnosis)
 	}
 	var document any = summaryJSON{view.VerdictToJSON(resp), list, cli.MapSlice(resp.GetAccounts(), accountToJSON)}
-	if !f.summary && (one || len(f.states)+len(f.kinds) > 0) {
+	if !f.summary && (one || len(f.states)+len(f.kinds) > 0 || triage.Searches(req)) {
 		document = list
 	} else if !f.summary {
 		document = withUnchecked(list, resp)

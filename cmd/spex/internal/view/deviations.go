@@ -30,7 +30,12 @@ func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 		return nil, cli.Usagef("%v", api.ErrorOf(err).Message)
 	}
 	resp, err := awaitReports(ctx, c, req)
-	if errors.Is(err, client.ErrInvalidArgument) || err == nil && resp.GetSummary() == nil {
+	refused := errors.Is(err, client.ErrInvalidArgument)
+	cannotSearch := refused || err == nil && resp.GetFacets() == nil
+	if cannotSearch && (triage.Searches(req) || req.GetOrder() > spexv1.DeviationOrder_DEVIATION_ORDER_WORST) {
+		return nil, errors.New("the server is of an earlier release: upgrade it, or leave out --search, --owner, --unassigned and --sort")
+	}
+	if refused || err == nil && resp.GetSummary() == nil {
 		return listEarlier(ctx, c, req, a.Now())
 	}
 	return resp, err
