@@ -4,15 +4,13 @@
 // own returns a key of the browser's storage for this console alone: other clusters may be under other paths of the host.
 export const own = key => key + new URL('.', location.href).pathname.slice(0, -1);
 
-const store = {
-  get: key => { try { return sessionStorage.getItem(key) || ''; } catch { return ''; } },
-  set: (key, value) => { try { sessionStorage.setItem(key, value); } catch { /* private windows may have none */ } },
-};
+/** The query of the address. @type {() => Record<string, string>} */
+export const addressQuery = () => Object.fromEntries(new URLSearchParams(location.hash.split('?')[1]));
 
 export const settings = {
-  get token() { return store.get(own('spex-token')); },
-  set token(value) { store.set(own('spex-token'), value); },
-  get namespace() { return new URLSearchParams(location.hash.split('?')[1]).get('ns') || 'default'; },
+  get token() { return localStorage.getItem(own('spex-token')) || ''; },
+  set token(value) { localStorage.setItem(own('spex-token'), value); },
+  get namespace() { return addressQuery().ns || 'default'; },
 };
 
 // Failure is an answer that is no result, or no answer at all.
@@ -24,8 +22,8 @@ export class Failure extends Error {
   }
 }
 
-export function headers(more) {
-  return settings.token ? { ...more, Authorization: `Bearer ${settings.token}` } : { ...more };
+export function headers(more, token = settings.token) {
+  return token ? { ...more, Authorization: `Bearer ${token}` } : { ...more };
 }
 
 export async function failureOf(response) {
@@ -37,12 +35,12 @@ export async function failureOf(response) {
 // patience is how long a server may take. One that hangs would otherwise leave old numbers on the page, as if they were new.
 const patience = 20000;
 
-async function call(method, path, body, signal) {
+async function call(method, path, body, signal, token) {
   let response;
   const late = AbortSignal.timeout(patience);
   try {
     response = await fetch(path, {
-      method, signal: signal ? AbortSignal.any([signal, late]) : late, cache: 'no-store', headers: headers(body ? { 'Content-Type': 'application/json' } : {}), body: body && JSON.stringify(body),
+      method, signal: signal ? AbortSignal.any([signal, late]) : late, cache: 'no-store', headers: headers(body ? { 'Content-Type': 'application/json' } : {}, token), body: body && JSON.stringify(body),
     });
   } catch (cause) {
     if (signal?.aborted) throw cause;
@@ -74,7 +72,9 @@ async function deviations(fields, signal) {
     return await ask(fields);
   } catch (problem) {
     if (problem.status !== 400 || !/^(there is no parameter|parameter "order")/.test(problem.message)) throw problem;
-    return ask({ spec: fields.spec, spec_version: fields.spec_version, limit: fields.limit });
+    const unfiltered = await ask({ spec: fields.spec, spec_version: fields.spec_version, limit: fields.limit });
+    if (unfiltered.summary) throw new Failure('a server of an earlier release has answered, and cannot search or sort: upgrade all servers', 400, '');
+    return unfiltered;
   }
 }
 
@@ -96,7 +96,7 @@ export const api = {
   counts: (fields, signal) => call('GET', `${space()}/instances:count${query(fields)}`, null, signal),
   steps: (id, fields, signal) => call('GET', `${at('instances', id)}/history${query(fields)}`, null, signal),
   status: signal => call('GET', 'v1/cluster/status', null, signal),
-  caller: signal => call('GET', 'v1/caller', null, signal),
+  caller: (signal, token) => call('GET', 'v1/caller', null, signal, token),
   plan: signal => call('GET', 'v1/cluster/plan', null, signal),
   watchPath: fields => `${space()}/reports:watch${query(fields)}`,
 };
@@ -119,7 +119,3 @@ export async function aboutVersion(spec, version, signal) {
 
 // transition returns the fields of a query that name a transition.
 export const transition = (field, t) => ({ [`${field}.from`]: t.from, [`${field}.action`]: t.action, [`${field}.to`]: t.to });
-
-// mayDecide reports whether the caller may mark and accept deviations. The server checks it in any case.
-export const mayDecide = (caller, spec) => !caller || caller.open || caller.grants.some(g => g.role === 'ROLE_ADMIN' ||
-  g.role === 'ROLE_OWNER' && ['*', settings.namespace].includes(g.namespace) && (!g.specs.length || g.specs.includes(spec)));

@@ -19,11 +19,5 @@ export function moves(model, deviations) {
   return out;
 }
 
-// withRules names at each move that has happened the rules of its action that have a deviation in a list.
-export function withRules(all, rules, list) {
-  const violated = rules.filter(r => list.some(d => d.rule === r.rule.name));
-  return all.map(m => ({ ...m, rules: m.count ? violated.filter(r => r.rule.actions.includes(m.action)).map(r => r.rule.name) : [] }));
-}
-
 // Above this many moves, a reader sees less in a picture of everything.
 export const many = 30;

@@ -1,16 +1,25 @@
 // What several pages show of the list of deviations. States, order and headline are those of the server.
 
 import { h, svg, name } from './dom.js';
-import { ago, count, moment, number } from './format.js';
-import { author, consequences, instanceLink, link, specLink, step, table } from './parts.js';
+import { ago, count, moment } from './format.js';
+import { author, instanceLink, link, specLink, step } from './parts.js';
 
 export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Missed deadline', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
 export const unsettled = ['back', 'open'];
 export const worstFirst = { only_list: true, order: 'DEVIATION_ORDER_WORST' };
 
 export const linkTo = d => link(['deviations', d.id]);
-export const titleOf = d => d.kind === 'step' ? step(d.transition) : h('b', null, name(d.title));
-export const kindOf = d => d.kind === 'step' ? `${d.conformance} step` : (kinds[d.kind] || d.kind).toLowerCase();
+
+/**
+ * Says what deviates, as the command does.
+ * @type {(d: {kind: string, title: string, rule_title?: string, conformance: string, existing_rows: boolean, transition: object}) => HTMLElement}
+ */
+export function titleOf(d) {
+  if (d.kind === 'step') return h('span.title', `${d.conformance}: `, step(d.transition));
+  if (!d.rule_title) return h('span.title', name(d.title));
+  const word = d.existing_rows ? 'broken by existing rows' : d.kind.replace('rule_', '');
+  return h('span.title', `${word}: `, name(d.rule_title));
+}
 
 // A step that was sent late happened before the cluster stored it.
 export const firstOf = d => d.first_event_time || d.first_time;
@@ -49,7 +58,8 @@ export function course(d, periods, { width = 96, height = 24 } = {}) {
     }));
 }
 
-function lastDecision(t, state) {
+// lastDecision says who set the state of a deviation.
+export function lastDecision(t, state) {
   const again = t.back_in_release ? [' It has happened in release ', name(t.back_in_release), '.'] : state === 'back' ? ' It has happened again since.' : null;
   if (Number(t.by_version)) return [`Version ${t.by_version}, applied `, ago(t.time), ', no longer forbids it.', again];
   return [author(t.principal), ` marked it as ${t.state} `, t.release ? ['in release ', name(t.release), ', '] : null, ago(t.time), t.until ? `, until ${moment(t.until)}` : null,
@@ -63,23 +73,6 @@ function ownership(t) {
 
 // decided says who last decided what about a deviation, and who owns it.
 export const decided = ({ triage: t, state }) => t ? [t.state ? lastDecision(t, state) : null, t.owner ? [' ', ownership(t)] : null] : null;
-
-const row = (d, periods) => ({
-  key: d.id, class: lookOf(d),
-  cells: [
-    stateOf(d),
-    [h('a.main', { href: linkTo(d) }, titleOf(d)), h('small', null, name(d.explanation)), d.consequences ? h('small', null, consequences(d, 1)) : null,
-      d.triage ? h('small.decided', null, decided(d)) : null,
-      d.advice ? h('small', null, name(d.advice)) : null,
-      h('small', null, d.spec ? [h('a', { href: specLink(d.spec) }, name(d.spec)), ' · '] : null, kindOf(d),
-        firstOf(d) ? ` · since ${moment(firstOf(d))}` : null, ` · ${d.id}`)],
-    course(d, periods), number(d.count),
-    [ago(lastOf(d)), d.last_instance ? h('small', null, h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],
-  ],
-});
-
-export const listOf = ({ list, periods }, chartTitle) => h('div.deviations', null,
-  table([['State', 'brief'], ['Deviation'], [chartTitle, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']], list.map(d => row(d, periods))));
 
 const groups = { cluster: 'Look at the cluster', source: 'Look at a source', reporter: 'Mend what is reported', specification: 'Look at a specification', wait: 'Wait' };
 

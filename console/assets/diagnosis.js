@@ -58,7 +58,7 @@ export function inCommon({ problem, lines, differences }) {
 }
 
 // exampleOf shows one instance of a deviation with the steps around the offending one, and leads to the others.
-export function exampleOf(d, example, diagnosis, { path, query }) {
+export function exampleOf(d, example, diagnosis, { path, query }, rule) {
   if (!example) return null;
   const section = (...content) => h('section.example', { 'data-key': 'example' }, content);
   if (example.problem) return section(h('h2', null, 'Example'), h('p.quiet', null, 'It cannot be shown now. ', name(sentence(example.problem))));
@@ -77,6 +77,6 @@ export function exampleOf(d, example, diagnosis, { path, query }) {
       h('div.choice', null, turn('‹ Newer', place - 1, place > 1), turn('Older ›', place + 1, older), h('a', { href: link(['deviations', d.id, 'instances']) }, 'All'))),
     h('p', null, h('a', { href: whole }, h('b', null, name(affected.id))), ', now in ', name(history.instance.state), ' · ', ago(affected.time), dataOf({ data: affected.meta })),
     race ? h('p.why.race', null, name(race.text)) : null,
-    historyOf(history.instance, shown, marked),
+    historyOf(history.instance, shown, marked, rule ? { rule } : { explanation: d.explanation }),
     shown.length < lines.length ? h('p', null, h('a', { href: whole }, `Show ${count(lines.length - shown.length, folds ? 'more transaction' : 'more step')}`)) : null);
 }

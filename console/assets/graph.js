@@ -57,18 +57,14 @@ const takenBy = (g, picture) => [
   ...g.lines.filter(l => l.points.length).map(l => around(l.points.at(-2), l.points.at(-1) - tip / 2, 2, 2)),
 ];
 
-// drawn makes the elements of an answer of the server. here is the name of a state to point out, and violated has the names of
-// rules by the id of a step.
-function drawn(g, here, violated) {
-  const rulesOf = (l, a) => violated.get(id(g.states[l.from].name, a.action, g.states[l.to].name)) || [];
-  const markAt = (l, actions) => markOf(l.mark) === 'taken' && actions.some(a => rulesOf(l, a).length) ? 'broken' : markOf(l.mark);
+// drawn makes the elements of an answer of the server. here is the name of a state to point out.
+function drawn(g, here) {
   const counts = [], widths = [];
   const weightOf = l => l.actions.reduce((sum, a) => sum + Number(a.count), 0);
   const most = Math.max(few, ...g.lines.map(weightOf));
   const lines = g.lines.map(l => {
-    const mark = markAt(l, l.actions);
-    const line = svg(`path.${mark}${l.plain ? '.plain' : ''}`, { d: path(l.points), 'marker-end': `url(#tip-${mark})` },
-      mark === 'broken' ? svg('title', null, `Deviates from: ${visible([...new Set(l.actions.flatMap(a => rulesOf(l, a)))].join(', '))}`) : null);
+    const mark = markOf(l.mark);
+    const line = svg(`path.${mark}${l.plain ? '.plain' : ''}`, { d: path(l.points), 'marker-end': `url(#tip-${mark})` });
     widths.push([line, l]);
     line.style.strokeWidth = thickness(weightOf(l), most);
     return line;
@@ -77,8 +73,7 @@ function drawn(g, here, violated) {
     if (l.plain) return null;
     const mark = markOf(l.mark), rows = [];
     for (const a of l.actions.slice(0, roomForActions)) {
-      const broken = markAt(l, [a]) === 'broken';
-      if (a.label) rows.push(y => svg(broken ? 'text.broken' : 'text', { x: l.x, y }, broken ? `! ${a.label}` : a.label));
+      if (a.label) rows.push(y => svg('text', { x: l.x, y }, a.label));
       rows.push(y => {
         const text = svg(`text.count.${mark}`, { x: l.x, y }, countText(Number(a.count), mark));
         counts.push([text, id(g.states[l.from].name, a.action, g.states[l.to].name), mark]);
@@ -94,7 +89,7 @@ function drawn(g, here, violated) {
       svg('rect', { x: s.x - s.width / 2, y: s.y - s.height / 2, width: s.width, height: s.height, rx: 5 }),
       s.lines.map((line, i) => svg('text', { x: s.x, y: s.y - (s.lines.length - 1) * lineHeight / 2 + i * lineHeight }, line)));
   });
-  const tips = ['taken', 'never', 'violates', 'unknown', 'broken'].map(mark => svg('marker', {
+  const tips = ['taken', 'never', 'violates', 'unknown'].map(mark => svg('marker', {
     id: `tip-${mark}`, viewBox: `0 0 ${tip} ${tip}`, refX: 0.5, refY: tip / 2, markerWidth: tip, markerHeight: tip, markerUnits: 'userSpaceOnUse', orient: 'auto',
   }, svg(`path.tip.${mark}`, { d: `M0 0 ${tip} ${tip / 2} 0 ${tip}Z` })));
   const layer = svg('g');
@@ -126,7 +121,7 @@ function ask(key, spec, fields) {
 }
 
 // keyOf names a picture. It changes with the steps, not with their counts.
-export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace, spec, fields, moves.map(m => [m.from, m.action, m.to, m.mark, m.rules])]);
+export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace, spec, fields, moves.map(m => [m.from, m.action, m.to, m.mark])]);
 
 // graph returns a part of the graph of a model in a frame that scrolls and zooms. moves are all steps with their newest
 // counts; the places stay until there are other steps. fields select the part, said gets the answer.
@@ -169,7 +164,7 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   };
   ask(key, spec, fields).then(g => {
     if (!frame.isConnected) return; // an earlier frame has adopted the counts
-    const done = drawn(g, here, new Map(moves.map(m => [id(m.from, m.action, m.to), m.rules])));
+    const done = drawn(g, here);
     ({ picture } = done);
     frame.recount = done.recount;
     done.recount(counts, badges);
@@ -186,4 +181,4 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
 }
 
 // legend explains the marks. unclear adds the one that learned models need.
-export const legend = unclear => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action has a deviation'), unclear ? h('span.unknown', '◇ unclear or new') : null);
+export const legend = unclear => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), unclear ? h('span.unknown', '◇ unclear or new') : null);

@@ -1,10 +1,10 @@
 // The steps of a history, for the pages of an instance and of a deviation.
 
-import { h, name } from './dom.js';
+import { h, name, visible } from './dom.js';
 import { clock, date, duration, moment } from './format.js';
 import { actionName, arrowOf } from './steptext.js';
 import { deviationLink, mark, step, styleOf } from './parts.js';
-import { ruleLink, ruleMark, styleOfWord, wordOf } from './rules.js';
+import { particulars, ruleLink, ruleMark, styleOfWord, wordOf } from './rules.js';
 
 export const timeOf = s => Date.parse(s.event_time || s.time);
 
@@ -38,6 +38,12 @@ const kindNotes = {
 
 const actionOf = s => s.kind === 'STEP_KIND_ADOPTED' ? 'adopted' : actionName(s.action);
 
+/** The action stands out, or the state if the step has no action. @type {(s: {action: string, state: string, kind: string}) => unknown[]} */
+function moveOf(s) {
+  if (s.action === '__unknown__') return [actionOf(s), arrowOf(s.action), h('b', name(s.state))];
+  return [h('b', name(actionOf(s))), s.action === s.state ? null : [arrowOf(s.action), name(s.state)]];
+}
+
 const kindNote = s => kindNotes[s.kind] && s.action !== '__unknown__' ? h('span.quiet', null, ` (${kindNotes[s.kind]})`) : null;
 
 const arrival = s => s.late && !s.part_of?.in_order ? h('span.tag', { title: `Spex received it at ${moment(s.time)}, after a step that happened later` }, 'arrived late') : null;
@@ -52,23 +58,30 @@ const revised = ({ revision: r, part_of: fold }) => r ? h('div.why.withdrawn', n
 
 export const isSetAside = s => s.kind === 'STEP_KIND_SET_ASIDE';
 
-export const toRule = (spec, version, rule) => h('a', { href: ruleLink(spec, version, rule) }, name(rule));
+export const toRule = (spec, version, rule, title) => h('a', { href: ruleLink(spec, version, rule), title: title && visible(rule) }, name(title || rule));
 
-export const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))}`, null, ruleMark(wordOf(f)), f.rule ? [' ', toRule(spec, version, f.rule)] : null, ': ', name(f.explanation));
+// finding shows a finding. shownRule is a rule that the page has explained already.
+export function finding(spec, version, f, shownRule) {
+  const word = wordOf(f);
+  const box = (...content) => h(`div.why.${styleOfWord(word)}`, null, ruleMark(word), ': ', content);
+  if (f.rule === shownRule?.name && ['broken', 'overdue'].includes(word)) return box(name(particulars(f.explanation, shownRule)));
+  return box(f.rule ? [toRule(spec, version, f.rule, f.rule_title), '. '] : null, name(f.explanation));
+}
 
 // violatedBy returns the rules that a step broke, or whose deadline it opened in vain.
-export const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
+const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
 
 // reasons shows what is wrong with a step. With repeats, an earlier step of its line has told why it is a consequence.
-function reasons(spec, version, s, repeats) {
+function reasons(spec, version, s, repeats, told) {
   const kind = styleOf(s), consequence = s.origin?.deviates;
   // The explanation of a step repeats those of its findings. If nothing else is left but that it was moved, there is no deviation to review.
   const why = s.findings.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim(), deviates = kind && (why && !why.startsWith('The step was moved') || !s.findings.length);
   const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
+  const said = consequence && repeats || why === told.explanation;
   return [
-    deviates && !(consequence && repeats) ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
+    deviates && !said ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
       kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
-    s.findings.map(f => finding(spec, version, f)), why && !deviates ? h('p.quiet', null, name(why)) : null,
+    s.findings.filter(f => f.explanation !== told.explanation).map(f => finding(spec, version, f, told.rule)), why && !deviates ? h('p.quiet', null, name(why)) : null,
   ];
 }
 
@@ -77,19 +90,19 @@ const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.
 const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s);
 
 // line shows one step, or with fold the steps of a transaction.
-function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked) {
+function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked, told) {
   const s = steps[0], t = timeOf(steps.at(-1)), wait = before ? t - timeOf(before) : 0, seqs = steps.map(s => Number(s.seq));
   const looks = steps.map(lookOf), look = looks.includes('violates') ? 'violates' : looks.find(Boolean);
   const label = steps.map(s => marked.get(s.seq)).find(label => label !== undefined), tag = label ? h('span.tag.marked', null, label) : null;
   const what = fold
     ? [name(fold.changes.join('; ')), arrival(steps.find(s => s.late) ?? s), tag]
-    : [h('b', null, name(actionOf(s))), s.action === s.state ? null : [arrowOf(s.action), name(s.state)], kindNote(s), toldTwice(s), arrival(s), tag, dataOf(s)];
+    : [moveOf(s), kindNote(s), toldTwice(s), arrival(s), tag, dataOf(s)];
   return h(`li${look ? '.' + look : ''}${label === undefined ? '' : '.here'}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', { title: 'Steps are numbered as they arrive' }, steps.length > 1 ? `${Math.min(...seqs)}–${Math.max(...seqs)}` : s.seq, steps.slice(1).map(s => h('span', { id: `step-${s.seq}` }))),
     h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, what, provenanceOf(s),
-      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf)), fold?.in_order ? null : revised(s), timeout(s)])));
+      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), fold?.in_order ? null : revised(s), timeout(s)])));
 }
 
 // withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
@@ -116,7 +129,8 @@ export function shownSteps(stored) {
 export const linesOf = (steps, single) => [...Map.groupBy(steps, s => !single && s.part_of || s).values()].map(steps => ({ steps, fold: single ? null : steps[0].part_of }));
 
 // historyOf lists lines of an instance. marked has the label, or '', for the number of each step that is to stand out.
-export function historyOf(instance, lines, marked) {
+// told has the explanation or the rule that the page shows above.
+export function historyOf(instance, lines, marked, told = {}) {
   const lasts = lines.map(l => l.steps.at(-1)), longest = Math.max(1, ...lasts.map((s, n) => n ? timeOf(s) - timeOf(lasts[n - 1]) : 0));
-  return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, lasts[n - 1], longest, marked)));
+  return h(lines.some(l => l.fold) ? 'ol.run.folded' : 'ol.run', null, lines.map((l, n) => line(instance, l, lasts[n - 1], longest, marked, told)));
 }

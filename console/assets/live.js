@@ -55,15 +55,20 @@ export class Live {
     this.decide();
   }
 
-  restart() {
+  // forget ends the stream of the last namespace.
+  forget() {
     this.cursor = '';
-    this.stop?.abort();
-    this.stop = null;
+    this.admit(false);
+  }
+
+  /** Says whether the server lets the caller in. @type {(admitted: boolean) => void} */
+  admit(admitted) {
+    this.admitted = admitted;
     this.decide();
   }
 
   decide() {
-    const run = this.wanted && !document.hidden;
+    const run = this.admitted && this.wanted && !document.hidden;
     if (run && !this.stop) this.run(this.stop = new AbortController());
     if (!run && this.stop) {
       this.stop.abort();

@@ -1,13 +1,15 @@
 // Chooses the page by the address, loads and shows it, and keeps it up to date.
 
 import { h, name, update } from './dom.js';
-import { api, settings, transition } from './api.js';
+import { addressQuery, api, settings } from './api.js';
 import { clock } from './format.js';
+import { keyList, listenToKeys } from './keys.js';
 import { Live } from './live.js';
 import { linkTo, stateOf, titleOf, unsettled } from './deviations.js';
 import { showNamespaces } from './namespaces.js';
 import { instanceLink, link, sentence } from './parts.js';
 import { ruleMark } from './rules.js';
+import { identify, maySeeCluster, otherNamespace, shareSession, signInForm } from './session.js';
 import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
@@ -20,10 +22,13 @@ import * as cluster from './pages/cluster.js';
 const byId = id => document.getElementById(id);
 const main = byId('main'), find = byId('query');
 
+/** @type {(address: string) => string} */
+const pathOf = address => address.slice(2).split('?')[0];
+
 // where returns the page of the address with its path and query.
 function where() {
-  const [path, query] = (location.hash.slice(2) || '').split('?');
-  const params = { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query || '')) };
+  const path = pathOf(location.hash);
+  const params = { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: addressQuery() };
   const [first, second, third] = params.path;
   if (first === 'deviations' && third === 'instances') return { page: affected, params, tab: 'overview' };
   const page = first === 'specifications' ? ['deviation', 'rule'].includes(third) ? deviation : second ? specification : specifications
@@ -48,7 +53,9 @@ let refused = null; // an address that the server will not answer however often 
 function show() {
   const { page, params } = where();
   const next = h('div', null, page.view(data, params));
+  const focused = document.activeElement;
   update(main, next);
+  if (focused !== document.activeElement) focused.focus({ preventScroll: true }); // its line has moved
   const title = typeof page.title === 'function' ? page.title(params, data) : page.title;
   document.title = `${title} · Spex`;
   byId('cluster').textContent = cluster.latest.status?.cluster_name || '';
@@ -67,21 +74,29 @@ async function load() {
   const { page, params, tab } = where(), address = location.hash;
   loading?.abort();
   const mine = loading = new AbortController();
-  const fresh = address !== shown;
+  const fresh = address !== shown || !data;
   dirty = urgent = false;
   working = true;
-  showNamespaces(fresh);
   if (followed !== settings.namespace) {
     followed = settings.namespace;
     byId('notice').hidden = true;
     main.replaceChildren();
-    live.restart();
+    live.forget();
   }
   for (const a of document.querySelectorAll('nav a')) a.toggleAttribute('aria-current', a.dataset.page === tab);
   for (const a of document.querySelectorAll('header a')) a.setAttribute('href', link(!a.dataset.page || a.dataset.page === 'overview' ? [] : [a.dataset.page]));
   const began = Date.now();
   const slow = setTimeout(() => { if (fresh) main.classList.add('loading'); }, 150);
   try {
+    await identify(mine.signal);
+    // A link to one thing keeps its namespace, since the same name means something else in another.
+    const ns = !params.query.ns && params.path.length < 2 && await otherNamespace();
+    if (mine.signal.aborted) return;
+    if (ns) return location.replace(link(params.path, { ns, ...params.query }));
+    showNamespaces(fresh);
+    document.querySelector('nav [data-page=cluster]').hidden = !maySeeCluster();
+    if (!data && page !== overview) cluster.latest.ask(); // for the name in the header
+    live.admit(true);
     const got = await page.load(params, mine.signal);
     if (mine.signal.aborted) return;
     pause = fresh || essence(got) !== essence(data) ? soonest : Math.min(latest, 2 * pause);
@@ -89,7 +104,7 @@ async function load() {
     loadedAt = Date.now();
     took = loadedAt - began;
     refused = null;
-    if (fresh && address.split('?')[0] !== shown.split('?')[0]) {
+    if (fresh && pathOf(address) !== pathOf(shown)) {
       main.replaceChildren();
       scrollTo(0, 0);
     }
@@ -105,7 +120,8 @@ async function load() {
       shown = address;
       main.replaceChildren(h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the deviations'))));
     } else if (problem.status === 401 || problem.status === 403) {
-      trouble(problem.status === 401 && !settings.token ? 'This cluster asks who you are.' : name(sentence(problem.message)), ' ', h('button', { type: 'button', onclick: openSettings }, settings.token ? 'Give another token' : 'Give a token'));
+      refused = address;
+      askForToken(problem);
     } else if (problem.status === 400) {
       shown = refused = address;
       main.replaceChildren(h('section.empty', null, h('h1', null, 'This cannot be answered'), h('p', null, name(sentence(problem.message))),
@@ -122,6 +138,24 @@ async function load() {
       working = false;
     }
   }
+}
+
+/**
+ * Replaces the page by the sign-in. The address stays, and leads to the page afterwards.
+ * @type {(problem: {status: number, message: string}) => void}
+ */
+function askForToken({ status, message }) {
+  const title = status === 401 ? 'Sign in' : 'Your token may not read this';
+  const form = signInForm(status === 401 && !settings.token ? '' : sentence(message));
+  const help = h('p.quiet', 'An administrator makes a token with ', h('code', 'spex token create'), '.');
+  data = null;
+  live.admit(false);
+  trouble();
+  byId('notice').hidden = true;
+  document.title = `${title} · Spex`;
+  main.classList.remove('stale');
+  main.replaceChildren(h(`section.entrance${status === 401 ? '.unknown-caller' : ''}`, h('h1', title), form, help));
+  form.elements.token.focus();
 }
 
 // lost says what the page waits for, how old its numbers are, and where else it can be had.
@@ -199,25 +233,12 @@ function announce(href, ...text) {
     h('a', { href, onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
 }
 
-const dialog = byId('dialog');
-function open(...content) {
-  dialog.replaceChildren(...content);
-  dialog.showModal();
-}
-
 function openSettings() {
-  const token = h('input', { type: 'password', value: settings.token, name: 'token', autocomplete: 'off', placeholder: 'only if the cluster asks for one' });
-  const theme = h('select', { name: 'theme' }, ['auto', 'light', 'dark'].map(t => h('option', { selected: t === (document.documentElement.dataset.theme || 'auto') }, t)));
-  open(h('form', { method: 'dialog', onsubmit: () => {
-    settings.token = token.value.trim();
-    setTheme(theme.value);
-    showNamespaces(true);
-    load();
-    live.restart();
-  } }, h('h2', null, 'Settings'), h('label', null, h('span', null, 'Token'), token),
-  h('p.quiet', null, 'This tab forgets the token when you close it.'), h('label', null, h('span', null, 'Colours'), theme),
-  h('h2', null, 'Keys'), h('dl.keys', null, [['/', 'find an instance'], ['j, k', 'next and previous row'], ['Enter', 'open the row'], ['g, then d, s, i or c', 'deviations, specifications, instances, cluster'], ['Esc', 'close']].map(([k, t]) => h('div', null, h('dt', null, h('kbd', null, k)), h('dd', null, t)))),
-  h('button', null, 'Done')));
+  const theme = h('select', { name: 'theme', autofocus: true, onchange: () => setTheme(theme.value) },
+    ['auto', 'light', 'dark'].map(t => h('option', { selected: t === (document.documentElement.dataset.theme || 'auto') }, t)));
+  byId('dialog').replaceChildren(h('h2', 'Settings'), h('label', h('span', 'Colours'), theme), signInForm(),
+    h('h2', 'Keys'), keyList(), h('form', { method: 'dialog' }, h('button', 'Done')));
+  byId('dialog').showModal();
 }
 
 function setTheme(theme) {
@@ -238,27 +259,11 @@ byId('find').onsubmit = e => {
   });
 };
 
-let g = 0;
-addEventListener('keydown', e => {
-  if (e.ctrlKey || e.metaKey || e.altKey || dialog.open) return;
-  if (e.target.matches('input, textarea, select')) {
-    if (e.key === 'Escape') e.target.blur();
-    return;
-  }
-  const rows = [...main.querySelectorAll('a.main, ul.steps a')].filter(a => a.offsetParent), now = rows.indexOf(document.activeElement);
-  const tab = { d: [], o: [], s: ['specifications'], i: ['instances'], c: ['cluster'] }[e.key];
-  if (tab && Date.now() - g < 1000) location.hash = link(tab).slice(1);
-  else if (e.key === 'g') { g = Date.now(); return; } else if (e.key === '/') { e.preventDefault(); find.select(); find.focus(); } else if (e.key === '?') openSettings();
-  else if (e.key === 'Escape') byId('notice').hidden = true;
-  else if (e.key === 'j' || e.key === 'k') rows[now < 0 ? 0 : Math.min(rows.length - 1, Math.max(0, now + (e.key === 'j' ? 1 : -1)))]?.focus();
-  g = 0;
-});
-
+listenToKeys();
+shareSession(byId('sign-out'));
 addEventListener('hashchange', load);
-addEventListener('spex:again', () => { dirty = true; loadedAt = 0; });
+addEventListener('spex:again', load);
 addEventListener('spex:show', () => { if (data && shown === location.hash) show(); });
 document.addEventListener('visibilitychange', () => { if (!document.hidden) dirty = true; });
 setTheme(localStorage.getItem('spex-theme') || 'auto');
-cluster.latest.ask();
 load();
-live.decide();

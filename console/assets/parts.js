@@ -15,6 +15,12 @@ export function link(path, query = {}) {
   return `#/${path.map(encodeURIComponent).join('/')}${text && '?' + text}`;
 }
 
+/** The last view of the list of deviations, by namespace. @type {Map<string, Record<string, string>>} */
+export const lastViews = new Map();
+
+/** Leads back to the list of deviations as it was left. @type {() => string} */
+export const listLink = () => link([], lastViews.get(settings.namespace));
+
 export const specLink = (spec, version) => link(['specifications', spec], { version });
 export const instanceLink = (id, step) => link(['instances', id], { step });
 export const deviationLink = d => link(['specifications', d.spec, 'deviation'], {
@@ -37,8 +43,11 @@ export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then
 export const mark = (kind, text = words[kind], title = meanings[kind]) => h(`span.mark.${kind}`, { title }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);
 
 // step shows a transition. A state with the name of the action is named once.
-export const step = t => h('span.step', null, name(t.from || 'new'), arrowOf(t.action), h('b', null, name(actionName(t.action))),
-  t.to && t.to !== t.action ? [arrowOf(t.action), name(t.to)] : null);
+export const step = t => h('span.step', null, t.from ? [name(t.from), arrowOf(t.action)] : null, actionIn(t),
+  t.to && t.to !== t.action ? [t.from ? arrowOf(t.action) : ' in ', name(t.to)] : null);
+
+/** The author's names stand out, and our words for a step without an action do not. @type {(t: {action: string}) => Node | string} */
+const actionIn = ({ action }) => action === actionName(action) ? h('b', name(action)) : actionName(action);
 
 // command shows the command that answers the same question.
 export const command = text => {
@@ -56,7 +65,7 @@ export const quoted = text => /^[\w@%+=:,./-]+$/.test(text) ? text : `'${String(
 // table has columns [title, class] and rows {key, cells, href, class}.
 export const table = (columns, rows) => h('table', null,
   h('thead', null, h('tr', null, columns.map(([title, c]) => h(`th${c ? '.' + c : ''}`, { scope: 'col' }, title)))),
-  h('tbody', null, rows.map(r => h(`tr${r.class ? '.' + r.class : ''}`, { 'data-key': r.key }, r.cells.map((cell, i) => h(`td${columns[i][1] ? '.' + columns[i][1] : ''}`, { 'data-label': columns[i][0] }, cell))))));
+  h('tbody', null, rows.map(r => h(`tr${r.class ? '.' + r.class : ''}`, { 'data-key': r.key }, r.cells.map((cell, i) => h(`td${columns[i][1] ? '.' + columns[i][1] : ''}`, { 'data-label': typeof columns[i][0] === 'string' && columns[i][0] }, cell))))));
 
 // facts shows pairs of a name and a value.
 export const facts = pairs => h('dl.facts', null, pairs.filter(Boolean).map(([term, value]) => h('div', null, h('dt', null, term), h('dd', null, value))));

@@ -19,6 +19,23 @@ const looks = {
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
 
+/** A text of a specification on one line, as the server quotes it. @type {(text: string) => string} */
+export const oneLine = text => text.trim().replace(/\s+/g, ' ');
+
+/**
+ * Returns what the explanation of a finding adds to a page that shows its instance and its rule: the keys and the values.
+ * The formula of another version stays.
+ * @type {(explanation: string, rule: {name: string, require: string, when: string}) => string}
+ */
+export function particulars(explanation, rule) {
+  const subject = ` rule ${JSON.stringify(rule.name)}`;
+  const at = explanation.indexOf(subject);
+  if (at < 0) return explanation;
+  const condition = rule.when ? ` when ${oneLine(rule.when)}` : '';
+  const rest = explanation.slice(at + subject.length).replace(`, which requires ${oneLine(rule.require)}${condition}:`, ':');
+  return rest.replace(/^[:,.]? ?/, '');
+}
+
 export const orderUnknown = () => mark('unknown', 'order unknown', 'The order of its steps decides whether it deviates, and the clocks cannot tell');
 
 export const lacksStep = () => mark('unknown', 'lacks a step', 'What the missing step could explain is not checked');

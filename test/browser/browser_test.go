@@ -88,7 +88,7 @@ func (c *complaints) check(t *testing.T) {
 	c.list = nil
 }
 
-func openBrowser(t *testing.T) (context.Context, *complaints) {
+func openBrowser(t testing.TB) (context.Context, *complaints) {
 	path := ""
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "chrome"} {
 		if found, err := exec.LookPath(name); err == nil {
@@ -100,6 +100,7 @@ func openBrowser(t *testing.T) (context.Context, *complaints) {
 		t.Skip("NOT TESTED: there is no Chromium")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.WindowSize(1280, 900))
+	options = append(options, chromedp.IgnoreCertErrors) // the tests make their own authority
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox)
 	}
@@ -121,6 +122,12 @@ func openBrowser(t *testing.T) (context.Context, *complaints) {
 		t.Fatal(err)
 	}
 	return ctx, c
+}
+
+// saysOnce checks that a page has a text exactly once.
+func saysOnce(t *testing.T, ctx context.Context, text string) {
+	t.Helper()
+	holds(t, ctx, text+" stands once", fmt.Sprintf(`document.querySelector('main').innerText.split(%q).length === 2`, text))
 }
 
 func TestConsole(t *testing.T) {
@@ -169,7 +176,7 @@ func TestConsole(t *testing.T) {
 	do("overview", chromedp.Navigate(address), chromedp.WaitVisible(`//tbody[count(tr) = 5]`), chromedp.WaitVisible(".aside b"))
 	see("h1", `^5 deviations \(1 back\) in [\d,]+ steps of \d+ instances`)
 	see(".deviations", `then \d+ forbidden steps?, such as in_review`)
-	see(".deviations", `60 \+ 60 <= 100 is false`)
+	see(".deviations", `broken: Refunds never exceed`)
 	see(".aside b", "Cluster healthy")
 
 	// The deviation that is back is fixed once more, as somebody believes. The demo does it again.
@@ -191,20 +198,19 @@ func TestConsole(t *testing.T) {
 	do("specification", chromedp.Click(`//td//a[.="order"]`), chromedp.WaitVisible(".canvas svg .count.violates"), chromedp.WaitVisible(".badge"))
 	see("h1", `order\s+version 1`)
 	see(".headline p", `^5 deviations \(1 back\)`) // each page counts the same
-	see(".canvas", `! refund`)
+	holds(t, ctx, "only the forbidden steps are orange", orangeArrows+" === 3")
 	holds(t, ctx, "no badge covers a text of the graph", `[...document.querySelectorAll('.badge rect, .tally rect')].map(el => el.getBoundingClientRect()).every(a =>
 		[...document.querySelectorAll('.canvas svg > text')].map(el => el.getBoundingClientRect()).every(b => a.right <= b.left || b.right <= a.left || a.bottom <= b.top + 2 || b.bottom <= a.top + 2))`)
 	picture("specification")
 
-	do("rule", chromedp.Click(`//ul[@class="steps"]//a[contains(., "ship-or-refund")]`), chromedp.WaitVisible(".demand"), chromedp.WaitVisible(".badge"))
+	do("rule", chromedp.Click(`//ul[@class="steps"]//a[contains(., "overdue: ")]`), chromedp.WaitVisible(".demand"), chromedp.WaitVisible(".badge"))
 	see(".demand", `After pay, it expects (ship or refund|refund or ship) within 5s`)
-	picture("rule")
 	do("back", chromedp.Click(`//p[@class="crumbs"]/a[.="order"]`), chromedp.WaitVisible("ul.steps"))
 
 	// The mouse alone leads to the reason, an instance, and the decision.
 	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible(".newest a.main"))
 	see(".explanation", `allows only "cancel" and "pay"`)
-	see(".allowed", `cancel, pay`)
+	saysOnce(t, ctx, "allows only")
 	see(".cause", `^100.% have release = 2.4.0, against \d+.% of all`)
 	see(".example li.here", `(?s)ship.*offending step.*shop 2.4.0 on shop-.*trace`)
 	picture("deviation")
@@ -216,10 +222,14 @@ func TestConsole(t *testing.T) {
 	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//h2[.="Its path"]`))
 	see("ol.run li.violates", `ship`)
 	holds(t, ctx, "the instance speaks of no model", `!/model|seal|verdict|violat|finding/i.test(document.body.textContent)`)
-	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.WaitVisible(".cause"))
+	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "broken: ")]`), chromedp.WaitVisible(".cause"))
 	see(".cause", `have provider = acme`)
+	see(".newest", `60 \+ 60 <= 100 is false`)
+	saysOnce(t, ctx, "sum.refund.amount")
+	saysOnce(t, ctx, "Refunds never exceed")
+	picture("rule")
 	do("its instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//h2[.="Its path"]`))
-	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)
+	see("li.here", `(?s)amount 60.00.*broken: Refunds never exceed`)
 	picture("instance")
 
 	do("instances", chromedp.Click("nav a[data-page=instances]"), chromedp.WaitVisible("table a.main"), chromedp.Click(`//a[contains(., "Took a deviating step")]`),

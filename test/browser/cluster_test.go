@@ -55,10 +55,11 @@ type node struct {
 	// console is the address of its pages.
 	console string
 	// token is what the requests of the test show, "" for none.
-	token string
+	token  string
+	client *http.Client
 }
 
-func (n *node) start(t *testing.T) {
+func (n *node) start(t testing.TB) {
 	t.Helper()
 	path, err := program()
 	if err != nil {
@@ -85,7 +86,7 @@ func (n *node) kill() {
 }
 
 // end kills the server, and prints the end of its log if the test has failed.
-func (n *node) end(t *testing.T) {
+func (n *node) end(t testing.TB) {
 	n.kill()
 	if !t.Failed() {
 		return
@@ -104,7 +105,7 @@ var hosts atomic.Uint32
 
 // addresses returns n free addresses. They are on a loopback address of this call alone, since other tests run meanwhile, and
 // connections of the browser and of the servers take ports of 127.0.0.1.
-func addresses(t *testing.T, n int) []string {
+func addresses(t testing.TB, n int) []string {
 	t.Helper()
 	host := fmt.Sprintf("127.%d.%d.%d", 128+hosts.Add(1)%127, os.Getpid()>>8&255, os.Getpid()&255)
 	addrs := make([]string, n)
@@ -120,7 +121,13 @@ func addresses(t *testing.T, n int) []string {
 }
 
 // startCluster runs servers that form a cluster, and waits until each is ready. They get the further arguments too.
-func startCluster(t *testing.T, size int, more ...string) []*node {
+func startCluster(t testing.TB, size int, more ...string) []*node {
+	t.Helper()
+	return startServers(t, size, "http", http.DefaultClient, more...)
+}
+
+// startServers is startCluster with the scheme and the client for the servers' HTTP.
+func startServers(t testing.TB, size int, scheme string, client *http.Client, more ...string) []*node {
 	t.Helper()
 	free := addresses(t, 4*size)
 	gossip := make([]string, size)
@@ -130,7 +137,7 @@ func startCluster(t *testing.T, size int, more ...string) []*node {
 	nodes := make([]*node, size)
 	for i := range nodes {
 		page := free[4*i+1]
-		nodes[i] = &node{console: "http://" + page + "/", log: filepath.Join(t.TempDir(), "log"), args: []string{
+		nodes[i] = &node{console: scheme + "://" + page + "/", client: client, log: filepath.Join(t.TempDir(), "log"), args: []string{
 			"server", "--name", fmt.Sprintf("n%d", i+1), "--data-dir", t.TempDir(), "--cluster", t.Name(), "--timing", "test", "--expect", fmt.Sprint(size), "--shards", "2", "--replicas", fmt.Sprint(min(size, 3)),
 			"--listen", free[4*i+2], "--peer-listen", free[4*i+3], "--gossip", gossip[i], "--http-listen", page,
 		}}
@@ -143,7 +150,7 @@ func startCluster(t *testing.T, size int, more ...string) []*node {
 	}
 	for _, n := range nodes {
 		for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-			resp, err := http.Get(n.console + "readyz")
+			resp, err := client.Get(n.console + "readyz")
 			if err == nil {
 				resp.Body.Close()
 				if resp.StatusCode == http.StatusOK {
@@ -159,7 +166,13 @@ func startCluster(t *testing.T, size int, more ...string) []*node {
 }
 
 // send sends a request to a node and returns its answer. The path begins behind /v1.
-func (n *node) send(t *testing.T, path string, body any) map[string]any {
+func (n *node) send(t testing.TB, path string, body any) map[string]any {
+	t.Helper()
+	return n.request(t, http.MethodPost, path, body)
+}
+
+// request is send with any method.
+func (n *node) request(t testing.TB, method, path string, body any) map[string]any {
 	t.Helper()
 	data, text := []byte(nil), false
 	if data, text = body.([]byte); !text {
@@ -168,7 +181,7 @@ func (n *node) send(t *testing.T, path string, body any) map[string]any {
 			t.Fatal(err)
 		}
 	}
-	req, err := http.NewRequest(http.MethodPost, n.console+"v1/"+path, bytes.NewReader(data))
+	req, err := http.NewRequest(method, n.console+"v1/"+path, bytes.NewReader(data))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +189,7 @@ func (n *node) send(t *testing.T, path string, body any) map[string]any {
 	if n.token != "" {
 		req.Header.Set("Authorization", "Bearer "+n.token)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := n.client.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

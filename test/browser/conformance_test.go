@@ -60,6 +60,7 @@ func TestConformance(t *testing.T) {
 	if calls, err := chromedp.Run(ctx, chromedp.Evaluate[int](`performance.getEntriesByType('resource').filter(r => r.name.includes('DEVIATION_ORDER_NEWEST')).length`)); err != nil || calls == 0 || calls > 120 {
 		t.Errorf("the open page made %d requests about the flood, %v", calls, err)
 	}
-	shows("#/", "These are the worst 50")
-	shows("#/?kind=unlisted", "too many distinct deviations")
+	shows("#/", "These are the first 50")
+	shows("#/?kind=unlisted", "further forbidden or unclear steps")
+	do("its page says why", chromedp.Click("a.main"), saying("p", "too many distinct deviations"))
 }

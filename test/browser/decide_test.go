@@ -2,9 +2,6 @@ package browser
 
 import (
 	"context"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +9,7 @@ import (
 )
 
 // actor performs actions of a user, each group of them within a minute.
-func actor(t *testing.T, ctx context.Context) func(what string, actions ...chromedp.Action[chromedp.Void]) {
+func actor(t testing.TB, ctx context.Context) func(what string, actions ...chromedp.Action[chromedp.Void]) {
 	return func(what string, actions ...chromedp.Action[chromedp.Void]) {
 		t.Helper()
 		limited, cancel := context.WithTimeout(ctx, time.Minute)
@@ -67,36 +64,6 @@ func TestAccept(t *testing.T) {
 	complaints.check(t)
 }
 
-// Who may only read gets no form, after the cluster has asked who that is.
-func TestReaderSeesNoDecision(t *testing.T) {
-	t.Parallel()
-	ctx, complaints := openBrowser(t)
-	complaints.ignore = "status of 401" // the browser logs each refused request
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin, err := output(path, "token", "generate")
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "admin.token")
-	if err := os.WriteFile(file, []byte(admin), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	nodes := startCluster(t, 1, "--auth", "on", "--admin-token-file", file)
-	nodes[0].token = strings.TrimSpace(admin)
-	shop(t, nodes[0], "order", "cart", "pay", "paid")
-	nodes[0].begin(t, "order", "o-1")
-	nodes[0].step(t, "o-1", "steal", "paid")
-	reader := nodes[0].send(t, "tokens", map[string]any{"name": "ann", "grants": []any{map[string]string{"role": "ROLE_READER", "namespace": "default"}}})["token"].(string)
-	do := actor(t, ctx)
-	do("the page asks for a token", chromedp.Navigate(nodes[0].console+steal), chromedp.Click(`//button[contains(., "Give a token")]`),
-		chromedp.SendKeys("[name=token]", reader), chromedp.Click(`//dialog//button[.="Done"]`))
-	do("the reader sees what is wrong", chromedp.WaitVisible(".explanation"), chromedp.WaitVisible(`//p[contains(., "Your token may read, and not set the state")]`), chromedp.WaitNotPresent(".decision"))
-	complaints.check(t)
-}
-
 // A step that the specification allows is new, and not a violation: the page says so as the commands do.
 func TestNewSteps(t *testing.T) {
 	t.Parallel()
@@ -108,7 +75,7 @@ func TestNewSteps(t *testing.T) {
 	nodes[0].send(t, "namespaces/default/models/order/seal", map[string]any{})
 	nodes[0].step(t, "o-1", "ship", "sent")
 	do := actor(t, ctx)
-	do("overview", chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "1 deviation (1 accepted by on_error)")]`), chromedp.WaitVisible(`//td[contains(., "new step")]`),
+	do("overview", chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "1 deviation (1 accepted by on_error)")]`), chromedp.WaitVisible(`//td[contains(., "new: paid")]`),
 		chromedp.WaitNotPresent(".headline.violates"))
 	do("specification", chromedp.Click(`//td//a[.="order"]`), chromedp.WaitVisible(`//p[contains(., "Its model is sealed")]`), chromedp.WaitVisible(`//p[contains(., "2 of 2 transitions have been taken")]`))
 	complaints.check(t)

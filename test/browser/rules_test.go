@@ -8,6 +8,10 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
+// orangeArrows counts the arrows of a graph that have the colour of its badge.
+const orangeArrows = `[...document.querySelectorAll('.canvas path[marker-end]')]
+	.filter(el => getComputedStyle(el).stroke === getComputedStyle(document.querySelector('.badge rect')).fill).length`
+
 // Each kind of finding is on its pages, data stays text, and a withdrawal reaches a page that is open.
 func TestRules(t *testing.T) {
 	t.Parallel()
@@ -37,24 +41,24 @@ func TestRules(t *testing.T) {
 	data, now := map[string]string{"amount": markup, "note": markup + "\u202e", "long": fmt.Sprintf("%0250d", 1)}, time.Now()
 	n.send(t, steps, map[string]any{"action": "pay", "data": data, "event_time": now})
 	shows("#/", "2 deviations in", "1 rule unchecked for 100 %", "Not checked", markup)
-	shows("#/instances/o-1", "amount "+markup, "broken plain", "unchecked positive", "overdue soon", "was due at")
+	shows("#/instances/o-1", "amount "+markup, "broken: plain", "unchecked: positive", "overdue: "+markup, "was due at", "✕ 1")
 	shows("#/instances?overdue=1&rules=1", "broken: plain", "overdue: soon", "unchecked: positive")
-	shows(rule+"plain", "open broken rule", markup, "is false")
+	shows(rule+"plain", "is broken", markup, "is false")
 	shows(rule+"positive", "Not checked", markup, "Write a number")
 	shows(rule+"soon", markup, "separately for each note", "1 overdue")
 	shows(rule+"other", "No instance has used")
 	shows("#/specifications", "order")
 	do("only rules mark the row", chromedp.WaitVisible("tr.odd"))
-	shows("#/specifications/order", "2 deviations in", "! pay")
+	shows("#/specifications/order", "2 deviations in", "overdue: "+markup)
 	do("the badge", chromedp.WaitVisible(`.badge[data-key=paid]`))
+	holds(t, ctx, "no rule colours an arrow", orangeArrows+" === 0")
 	n.send(t, steps, map[string]any{"action": "ship", "data": data, "event_time": now})
 	do("the withdrawal", chromedp.WaitVisible(`//main[contains(., "1 deviation in") and not(contains(., "overdue"))]`))
-	shows("#/instances/o-1", "withdrawn soon")
+	shows("#/instances/o-1", "withdrawn: "+markup)
 
 	shows(rule + "plain")
 	do("fixed", chromedp.Click(`//button[.="Mark as fixed"]`), chromedp.WaitVisible("[data-state=fixed]"))
 	shows("#/specifications/order", "No open deviations")
-	do("the graph is calm again", chromedp.WaitVisible(".canvas path.taken[marker-end]"), chromedp.WaitNotPresent(".canvas text.broken"))
 
 	// A late step takes its place, also on the page that is open.
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "parcel", "model": "specification",

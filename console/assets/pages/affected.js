@@ -5,7 +5,7 @@ import { api } from '../api.js';
 import { linkTo, lookOf, titleOf, worstFirst } from '../deviations.js';
 import { count, moment } from '../format.js';
 import { senderOf, traceOf } from '../history.js';
-import { command, headline, instanceLink, link, sentence, table } from '../parts.js';
+import { command, headline, instanceLink, link, listLink, sentence, table } from '../parts.js';
 
 export const title = 'Affected instances';
 
@@ -61,7 +61,7 @@ const row = a => ({
 export function view({ d, affected, instances, next_page_token: next }, { path, query }) {
   const id = path[1];
   return h('div', null,
-    h('p.crumbs', null, h('a', { href: link([]) }, 'Deviations'), ' / ', h('a', { href: linkTo({ id }) }, name(id)), ' / Instances'),
+    h('p.crumbs', null, h('a', { href: listLink() }, 'Deviations'), ' / ', h('a', { href: linkTo({ id }) }, name(id)), ' / Instances'),
     headline(d ? lookOf(d) : '', d ? titleOf(d) : name(id), affected.text),
     d && Number(affected.unlisted_findings) ? h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) }, 'Search for the rest')) : null,
     exporter(id),

@@ -4,6 +4,7 @@ import { h, name } from '../dom.js';
 import { api, own } from '../api.js';
 import { bytes, count, list, number } from '../format.js';
 import { command, headline, table } from '../parts.js';
+import { maySeeCluster } from '../session.js';
 
 export const title = 'Cluster';
 
@@ -11,6 +12,7 @@ export const title = 'Cluster';
 export const latest = {
   status: null,
   async ask(signal) {
+    if (!maySeeCluster()) return;
     try {
       const status = await api.status(signal);
       const changed = JSON.stringify(this.status && health(this.status)) !== JSON.stringify(health(status));

@@ -2,16 +2,17 @@
 // its step or its rule. A rule has this page also while it holds.
 
 import { h, name } from '../dom.js';
-import { aboutVersion, api, mayDecide, transition } from '../api.js';
-import { many, moves, withRules } from '../charts.js';
-import { decision } from '../decision.js';
-import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, kindOf, lastOf, lookOf, missing, span, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { aboutVersion, api, transition } from '../api.js';
+import { many, moves } from '../charts.js';
+import { triageForm } from '../decision.js';
+import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
-import { actionNoun, prose } from '../steptext.js';
-import { change, command, consequences, facts, headline, instanceLink, link, quoted, specLink, step, styleOf, table } from '../parts.js';
-import { loadOverdue, overdueNote, ruleLink, selecting, violations, wordOf } from '../rules.js';
+import { actionNoun } from '../steptext.js';
+import { change, command, consequences, facts, headline, instanceLink, link, listLink, quoted, specLink, step, styleOf, table } from '../parts.js';
+import { loadOverdue, oneLine, overdueNote, particulars, ruleLink, selecting, violations, wordOf } from '../rules.js';
+import { mayDecide } from '../session.js';
 
 const listed = 10, minute = 60e3;
 
@@ -22,17 +23,17 @@ function named({ path, query }) {
 }
 const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
 
-export const title = ({ query }, { d, spot }) => spot ? 'Not checked' : prose(d?.title ?? '') || query.name || 'Deviation';
+export const title = ({ query }, { d, spot }) => spot ? 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
 
 // loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
-async function loadRule(spec, { rules, list }, rule, version, signal) {
+async function loadRule(spec, { rules }, rule, version, signal) {
   const versions = rules.filter(r => r.rule.name === rule), r = versions.find(v => v.spec_version === version) || versions.at(-1);
   if (!r?.rule.expect.length) return { r, versions };
   const [model, odd, overdue] = await Promise.all([
     api.model(spec, r.spec_version, signal).catch(() => null), api.deviations({ spec, spec_version: r.spec_version, limit: 200 }, signal),
     loadOverdue(spec, selecting(r.spec_version, rule, 'overdue'), signal),
   ]);
-  return { r, versions, all: model && withRules(moves(model, odd.deviations), [r], list.filter(d => unsettled.includes(d.state))), overdue };
+  return { r, versions, all: model && moves(model, odd.deviations), overdue };
 }
 
 export async function load(params, signal) {
@@ -40,47 +41,62 @@ export async function load(params, signal) {
   if (!first.summary) return { found: first };
   const spotIn = found => allBlindSpots(found).find(b => asked.ids && b.id === asked.ids);
   if (spotIn(first)) {
-    const [found, caller] = await Promise.all([api.deviations({ ...worstFirst, ...asked, occurrences: listed }, signal), api.caller(signal).catch(() => null)]);
-    return { found, caller, spot: spotIn(found) || spotIn(first), spec: spotIn(first).spec };
+    const found = await api.deviations({ ...worstFirst, ...asked, occurrences: listed }, signal);
+    return { found, spot: spotIn(found) || spotIn(first), spec: spotIn(first).spec };
   }
   const known = asked.ids || asked.rule || params.query.action ? first.list[0] : null;
   const spec = known?.spec ?? asked.spec, rule = known?.rule || asked.rule, version = params.query.version || known?.spec_version;
   // The chart begins with the first time, and has at least as many minutes as it has bars.
   const since = known?.first_time && new Date(Math.min(Date.parse(known.first_time), Date.parse(known.last_stored_time || known.first_time), Date.now() - 23 * minute)).toISOString();
-  const [found, caller, { changes }, learned, story] = await Promise.all([
+  const [found, { changes }, learned, story] = await Promise.all([
     known || rule ? api.deviations({ spec, rule, ids: known?.id, since, only_list: !rule, occurrences: listed }, signal) : first,
-    api.caller(signal).catch(() => null), spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
+    spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
     known?.kind === 'step' && Number(version) && aboutVersion(spec, version, signal).then(v => v.learned),
     known && loadDiagnosis(known.id, params.query, signal),
   ]);
   const d = known && found.list[0];
-  return { found, d, spec, version, caller, changes, learned, ...story, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
+  return { found, d, spec, version, changes, learned, ...story, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
 }
 
 const names = (list, word) => list.map((a, i) => [i ? ` ${word} ` : null, h('b', null, name(actionNoun(a)))]);
 const atEach = action => action === actionNoun(action) ? 'At each ' : 'At '; // a noun has its own article
 const expression = text => h('code', null, name(text.trim().replace(/\s*\n\s*/g, ' ')));
 
-const instances = list => table([['Instance'], ['When', 'brief']], list.slice(0, listed).map(o => ({
-  key: `${o.instance} ${o.seq} ${o.time}`,
-  cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) && !o.ofRows ? ` step ${o.seq}` : null),
-    o.explanation ? h('div.quiet', null, name(o.explanation)) : null], ago(o.event_time || o.time)],
-})));
+// instances lists occurrences. An explanation that all of them have stands once, unless the page has told it.
+function instances(all, told = '') {
+  const list = all.slice(0, listed);
+  const alike = list.every(o => o.explanation === list[0].explanation);
+  const inTold = alike && told.endsWith(list[0].explanation);
+  const shared = alike && list.length > 1;
+  const rows = list.map(o => ({
+    key: `${o.instance} ${o.seq} ${o.time}`,
+    cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) && !o.ofRows ? ` step ${o.seq}` : null),
+      shared || inTold ? null : h('div.quiet', null, name(o.explanation))], ago(o.event_time || o.time)],
+  }));
+  return [shared && !inTold ? h('p.quiet', 'Each of these: ', name(list[0].explanation)) : null, table([['Instance'], ['When', 'brief']], rows)];
+}
 
-// aboutRule shows what a rule demands and how often it held, its violations, and where it could not be checked.
-function aboutRule({ r, versions, all, overdue }, violated = null) {
-  const { rule, counts: c } = r, deadline = rule.expect.length > 0;
-  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: o.finding.explanation }));
-  return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
-    versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
-    rule.description ? h('p', null, name(rule.description.trim().replace(/\s+/g, ' '))) : null,
+// demand shows what a rule demands, and what its description adds to the title of the page.
+function demand({ rule }, title = '') {
+  const deadline = rule.expect.length > 0;
+  const description = oneLine(rule.description);
+  const more = `${description}.`.startsWith(`${title}.`) ? description.slice(title.length + 2) : description;
+  return [more ? h('p.explanation', name(more)) : null,
     h('p.demand', null,
       deadline ? 'After ' : atEach(rule.actions[0]), names(rule.actions, 'or'), rule.when ? [', when ', expression(rule.when)] : null,
       deadline ? [', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : [', it requires ', expression(rule.require)],
       rule.for_every?.length ? [' for every ', names(rule.for_every, 'and')] : null,
-      rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.'),
+      rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.')];
+}
+
+// aboutRule shows how often a rule held, and where it could not be checked.
+function aboutRule({ r, versions, all, overdue }) {
+  const { rule, counts: c } = r, deadline = rule.expect.length > 0;
+  const whyUnchecked = o => o.finding.explanation.replace(`Rule ${JSON.stringify(rule.name)} was not checked for ${JSON.stringify(o.instance)}: `, '');
+  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: whyUnchecked(o) }));
+  return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
+    versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
     facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], (deadline || Number(c.withdrawn) > 0) && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
-    violated,
     Number(c.unchecked) ? [h('h2', null, 'Not checked', h('small', null, 'the newest first')), unchecked.length ? instances(unchecked) : null,
       h('p', null, h('a', { href: link(['instances'], { spec: r.spec, where: selecting(r.spec_version, rule.name, 'unchecked') }) }, 'List the instances that were not checked'))] : null,
     all ? [h('h2', null, 'Where instances are overdue'),
@@ -100,10 +116,11 @@ function chart(d, periods) {
   return h('div.times', null, course(d, periods, { width: 640, height: 60 }), h('p', null, h('span', null, moment(span(periods)[0])), h('span', null, 'now')));
 }
 
-function newest(d, { affected }) {
-  const list = d.occurrences.map(o => ({ ...o, ofRows: d.existing_rows, explanation: d.kind === 'step' ? '' : o.explanation }));
+function newest({ d, r, diagnosis: { affected } }) {
+  const shorten = o => r ? particulars(o.explanation, r.rule) : o.explanation.replace(`${JSON.stringify(o.instance)} `, '');
+  const list = d.occurrences.map(o => ({ ...o, ofRows: d.existing_rows, explanation: d.kind === 'step' ? '' : shorten(o) }));
   return h('section.newest', { 'data-key': 'instances' }, h('h2', null, 'Instances', h('small', null, 'the newest first')),
-    list.length ? instances(list) : h('p.quiet', null, 'The cluster has no reports of it.'),
+    list.length ? instances(list, r ? '' : d.explanation) : h('p.quiet', null, 'The cluster has no reports of it.'),
     affected ? h('p', null, affected.text, ' ', h('a', { href: link(['deviations', d.id, 'instances']) }, 'List and export them')) : null,
     !affected || d.kind === 'timeout' ? h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) },
       d.kind === 'step' ? `List all instances with a step that is ${d.conformance}` : d.kind === 'timeout' ? 'List the instances that are overdue now' : 'List its instances')) : null);
@@ -116,14 +133,14 @@ function absent(data, { path, query }) {
     : path[0] === 'deviations' ? 'This namespace has no deviation with this id. Perhaps it was withdrawn or accepted, or its specification was deleted.'
       : path[2] !== 'rule' ? 'No step is known to deviate in this way. Perhaps it was accepted.'
         : !r ? 'No instance has used a rule with this name.' : Number(r.counts.unchecked) ? 'It has no deviation, and was not always checked.' : Number(r.counts.passed) ? 'It has held each time.' : 'It has no result yet.';
-  return [headline(incomplete ? 'violates' : Number(r?.counts.unchecked) ? 'unknown' : '', path[0] === 'deviations' ? name(path[1]) : path[2] === 'rule' ? name(query.name || 'Rule') : step(stepOf(query)), words), missing(found),
-    r ? aboutRule(data) : changes.length ? h('section', null, h('h2', null, 'Who changed what'), h('ul.changes', null, changes.slice(0, 10).map(c => change(c, false)))) : null,
+  return [headline(incomplete ? 'violates' : Number(r?.counts.unchecked) ? 'unknown' : '', path[0] === 'deviations' ? name(path[1]) : path[2] === 'rule' ? name(r?.rule_title || query.name || 'Rule') : step(stepOf(query)), words), missing(found),
+    r ? [demand(r, r.rule_title), aboutRule(data)] : changes.length ? h('section', null, h('h2', null, 'Who changed what'), h('ul.changes', null, changes.slice(0, 10).map(c => change(c, false)))) : null,
     command(`spex deviations${spec ? ` --spec ${quoted(spec)}` : ''}`)];
 }
 
 // notChecked is the page of a line of what was not checked.
-function notChecked({ found, spot: b, caller }) {
-  const form = mayDecide(caller, b.spec) ? decision(b, caller, '') : h('p.quiet', null, 'Your token may read, and not set the state of this line.');
+function notChecked({ found, spot: b }) {
+  const form = mayDecide(b.spec) ? triageForm({ heading: h('h2', 'Triage'), d: b }) : h('p.quiet', null, 'Your token may read, and not set the state of this line.');
   return [headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]), missing(found),
     h('div.split.detail', { 'data-key': b.id },
       h('div', null, h('p.explanation', null, name(b.text)), h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
@@ -135,26 +152,26 @@ function notChecked({ found, spot: b, caller }) {
 }
 
 export function view(data, params) {
-  const { found, d, r, spec, version, caller, changes, learned, diagnosis, example } = data;
-  const crumbs = h('p.crumbs', null, h('a', { href: link([]) }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d ? ` / ${d.id}` : null);
+  const { found, d, r, spec, version, changes, learned, diagnosis, example } = data;
+  const crumbs = h('p.crumbs', null, h('a', { href: listLink() }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d ? ` / ${d.id}` : null);
   if (!found.summary) return h('div', null, crumbs, headline('unknown', headlineOf(found)), upgrade());
   if (data.spot) return h('div', null, crumbs, notChecked(data));
   if (!d) return h('div', null, crumbs, absent(data, params));
   const t = d.transition, at = (time, instance) => time && [time, instance ? [' ', h('a', { href: instanceLink(instance) }, name(instance))] : null];
   return h('div', null, crumbs,
-    headline(lookOf(d), titleOf(d), [stateOf(d), ` ${kindOf(d)}`, lookOf(d) === 'unknown' ? ', which on_error accepts' : null]), missing(found),
+    headline(lookOf(d), titleOf(d), [stateOf(d), d.rule_title ? [' rule ', name(d.rule)] : null, lookOf(d) === 'unknown' ? ' (accepted by on_error)' : null]), missing(found),
     h('div.split.detail', { 'data-key': d.id },
-      h('div', null, h('p.explanation', null, name(d.explanation)),
-        d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionNoun(a)))])) : null,
+      h('div', null, r ? demand(r, d.rule_title) : h('p.explanation', null, name(d.explanation)),
+        d.allowed_actions.some(a => !d.explanation.includes(JSON.stringify(a))) ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionNoun(a)))])) : null,
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         d.advice ? h('p', null, name(d.advice)) : null,
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
-        inCommon(diagnosis), exampleOf(d, example, diagnosis, params)),
+        inCommon(diagnosis), exampleOf(d, example, diagnosis, params, r?.rule)),
       h('aside', null, d.course.length ? chart(d, found.periods) : null,
-        mayDecide(caller, spec) ? decision(d, caller, learned ? version : '') : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
+        mayDecide(spec) ? triageForm({ heading: h('h2', 'Triage'), d, acceptInto: learned ? version : '' }) : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
         d.first_time && spec ? changed(d, changes) : null),
-      h('div', null, r ? aboutRule(data, newest(d, diagnosis)) : newest(d, diagnosis),
+      h('div', null, newest(data), r ? aboutRule(data) : null,
         d.kind === 'step' && Number(version) ? h('section', { 'data-key': 'around' }, h('h2', null, 'Around it'),
           graph(spec, { spec_version: version, ...transition('around', t) }, [{ ...t, count: Number(d.count), mark: styleOf(d) }], { here: t.from })) : null)),
     command(`spex deviations ${d.id}`));

@@ -5,7 +5,7 @@ import { api } from '../api.js';
 import { ago, count, duration, moment } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
-import { dataOf, finding, historyOf, isSetAside, linesOf, shownSteps, timeOf, toRule, violatedBy } from '../history.js';
+import { dataOf, finding, historyOf, isSetAside, linesOf, shownSteps, timeOf, toRule } from '../history.js';
 import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
 import { lacksStep, missingText, orderUnknown, ruleMark, wordOf } from '../rules.js';
@@ -22,8 +22,8 @@ const setAside = list => list.length ? h('p.quiet', null, `Left out: ${list.leng
 
 const heldName = s => name(actionNoun(s.action) || `to ${s.to_state}`);
 
-const expectation = (i, e) => h(e.overdue ? 'p.why' : 'p', null, 'Rule ', toRule(i.spec, i.spec_version, e.rule), e.key.length ? [' (', name(e.key.join(', ')), ')'] : null,
-  ` waits for a step after step ${e.seq}, which ${e.overdue ? 'was' : 'is'} due at ${moment(e.deadline)}.`);
+const expectation = (i, e, title) => h(e.overdue ? 'p.why' : 'p', null, toRule(i.spec, i.spec_version, e.rule, title), e.key.length ? [' (', name(e.key.join(', ')), ')'] : null,
+  `: the rule waits for a step after step ${e.seq}, which ${e.overdue ? 'was' : 'is'} due at ${moment(e.deadline)}.`);
 
 export function view({ instance: i, steps: stored, held, lost, links, first_kept_seq: first, next_page_token: older }, { path, query }) {
   const steps = shownSteps(stored), ofRows = stored.flatMap(s => s.findings.filter(f => f.existing_rows)), rowsBreak = ofRows.some(f => wordOf(f) === 'broken');
@@ -31,9 +31,9 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
   const moves = steps.filter(s => !s.part_of || s.from_state !== s.state);
   const way = [...Map.groupBy(moves, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
     from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list.find(styleOf) || list[0]).replace('pending', ''),
-    rules: [...new Set(list.flatMap(violatedBy))],
   }));
-  const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? ', ' : null, toRule(i.spec, i.spec_version, rule)]), '. '] : null;
+  const titles = new Map(stored.flatMap(s => s.findings).map(f => [f.rule, f.rule_title]));
+  const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? '; ' : null, toRule(i.spec, i.spec_version, rule, titles.get(rule))]), '. '] : null;
   const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
   const timedOut = i.timed_out || steps.some(s => s.timed_out), wrong = timedOut || badges.length || i.lost || i.broken_rules.length || i.overdue_rules.length;
   const linked = lookOfLinks(links), unchecked = i.unchecked_rules.length || i.order_unknown || i.lacks_step;
@@ -54,7 +54,7 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
     held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(heldName).flatMap((x, n) => n ? [', ', x] : [x])) : null,
     held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, heldName(s)), dataOf(s))),
     ofRows.length ? h('section.existing', null, ofRows.map(f => finding(i.spec, i.spec_version, f))) : null,
-    i.expected.map(e => expectation(i, e)),
+    i.expected.map(e => expectation(i, e, titles.get(e.rule))),
     lost.map(s => h('p.why.loss', null, h('b', null, 'Lost step'), ` of ${moment(timeOf(s))}: `, name(s.explanation))),
     linksOf(links, i.more_links, { path, query }),
     h('div.split', null, h('div', null,

@@ -1,53 +1,30 @@
-// The list of deviations, the worst first, with what was checked and what was not.
+// The list of deviations, with what was checked and what was not.
 
 import { h, name } from '../dom.js';
-import { api } from '../api.js';
+import { api, settings } from '../api.js';
 import { ago, count, moment, number } from '../format.js';
-import { change, command, empty, headline, link, quoted, specLink } from '../parts.js';
-import { allBlindSpots, blindSpots, headlineOf, kinds, listOf, lookOfAll, missing, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
+import { allBlindSpots, blindSpots, course, firstOf, headlineOf, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, stateOf, titleOf, upgrade } from '../deviations.js';
+import { commandOf, countIn, filters, requestOf, viewWith } from '../filters.js';
+import { boxOf, boxOfAll, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
 
 const page = 50, most = 1000, shownBeside = 8;
-const times = { '1h': 'Last hour', '24h': 'Last 24 hours', '168h': 'Last 7 days', '720h': 'Last 30 days' };
 
 export const title = 'Deviations';
 
-// The address has a time as the command has: a number of minutes or hours before now, or a moment.
-function timeOf(text) {
-  const [, n, unit] = /^(\d{1,5})([mh])$/.exec(text) || [];
-  return n ? new Date(Date.now() - n * (unit === 'h' ? 3600e3 : 60e3)).toISOString() : text;
-}
-
-const statesOf = ({ state }) => state === 'all' ? [] : state ? [state] : unsettled;
 const limitOf = ({ to }) => Math.min(most, Number(to) || page);
 
 export async function load({ query }, signal) {
   latest.ask(signal); // a lost node takes its time: the page does not wait for it
-  const [found, { changes }] = await Promise.all([
-    api.deviations({ ...worstFirst, spec: query.spec, states: statesOf(query), kinds: query.kind, since: timeOf(query.since), until: timeOf(query.until), limit: limitOf(query) }, signal),
+  const [found, { changes }, all] = await Promise.all([
+    api.deviations({ ...requestOf(query), limit: limitOf(query) }, signal),
     api.changes({ limit: 6 }, signal).catch(() => ({ changes: [] })),
+    query.spec ? api.namespaces().catch(() => null) : null, // the list of one specification does not name the others
   ]);
-  return { ...found, changes };
-}
-
-// choose is a menu for a field of the address.
-function choose(query, key, label, none, options) {
-  const value = query[key] || '', all = { '': none, ...options };
-  if (!Object.hasOwn(all, value)) all[value] = key === 'since' && Date.parse(value) ? `Since ${moment(value)}` : value;
-  const menu = h('select', { name: key, 'aria-label': label, 'data-own': Object.keys(all).join(), onchange: e => { location.hash = link([], { ...query, to: '', [key]: e.target.value }).slice(1); } },
-    Object.entries(all).map(([v, text]) => h('option', { value: v, selected: v === value }, text)));
-  menu.adopt = next => Object.assign(menu, { onchange: next.onchange, value: next.value });
-  return menu;
-}
-
-function filters(query, s) {
-  const state = (value, text, n) => h('a', { href: link([], { ...query, to: '', state: value }), 'aria-current': (query.state || '') === value ? 'true' : null }, text, h('small', null, number(n)));
-  const chosen = (key, ...text) => query[key] ? h('a', { href: link([], { ...query, [key]: '' }), 'aria-current': 'true', title: 'Remove this filter' }, text, ' ✕') : null;
-  return h('div.filters', null,
-    state('', 'Open or back', s.open + s.back), state('back', 'Back', s.back), query.state === 'open' ? state('open', 'Open', s.open) : null,
-    state('known', 'Known', s.known), state('fixed', 'Fixed', s.fixed), state('all', 'All', s.open + s.back + s.known + s.fixed),
-    chosen('spec', name(query.spec)), chosen('until', 'Until ', name(query.until)),
-    h('span.menus', { 'data-key': 'menus' }, choose(query, 'kind', 'Kind', 'All kinds', kinds), choose(query, 'since', 'Time', 'All time', times)));
+  lastViews.set(settings.namespace, query);
+  const facets = found.facets ?? { states: found.summary, owners: [] }; // a server of an earlier release has none
+  return { ...found, facets, changes, specs: all?.namespaces.find(n => n.name === settings.namespace)?.specs };
 }
 
 // some shows the first items of a list, and the others on demand.
@@ -69,13 +46,43 @@ const beside = (found, checked) => h('aside', null,
   found.accounts?.length ? h('section', { 'data-key': 'accounts' }, h('h2', null, 'Received'), some(found.accounts, accountList)) : null,
   found.changes.length ? h('section', { 'data-key': 'changes' }, h('h2', null, 'Who changed what'), h('ul.changes', null, found.changes.map(c => change(c)))) : null);
 
+function row(d, periods) {
+  const title = titleOf(d);
+  const owner = d.triage?.owner;
+  const about = [d.spec && h('a', { href: specLink(d.spec) }, name(d.spec)), d.rule_title && name(d.rule), firstOf(d) && `since ${moment(firstOf(d))}`, d.id];
+  return {
+    key: d.id, class: lookOf(d),
+    cells: [
+      boxOf(d, title.textContent), stateOf(d),
+      [h('a.main', { href: linkTo(d) }, title), h('small', about.filter(Boolean).map((part, i) => [i ? ' · ' : null, part])),
+        d.consequences ? h('small', consequences(d, 1)) : null,
+        d.triage?.state ? h('small.decided', lastDecision(d.triage, d.state)) : null,
+        d.advice ? h('small', name(d.advice)) : null],
+      owner ? h('a', { href: viewWith({ owner, unassigned: '' }) }, name(owner)) : null,
+      course(d, periods), number(d.count),
+      [ago(lastOf(d)), d.last_instance ? h('small', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],
+    ],
+  };
+}
+
+// none says why the list is empty, and where else to look.
+function none({ failures, summary, facets }, query) {
+  if (failures.length) return 'The shards that answered have none to list here.';
+  if (summary.nothing_checked) return 'There is nothing to list.';
+  const others = countIn(facets, 'all');
+  return ['The list has none that match these filters. ',
+    others ? h('a', { href: viewWith({ state: 'all' }) }, `Show ${number(others)} in other states`) : null,
+    !others && query.q ? h('a', { href: link(['instances'], { q: query.q.trim() }) }, 'Find an instance with this text') : null];
+}
+
 function rows(found, query) {
-  if (!found.list.length) {
-    return h('p.quiet.none', null, found.failures.length ? 'The shards that answered have none to list here.' : found.summary.nothing_checked ? 'There is nothing to list.' : 'The list has none that match these filters.');
-  }
-  return [listOf(found, query.since ? 'In this time' : query.until ? 'The day before' : 'Last 24 h'),
-    !found.list_truncated ? null : h('p.further', null, `These are the worst ${number(found.list.length)}. `,
-      limitOf(query) < most ? h('a', { href: link([], { ...query, to: Math.min(most, 4 * limitOf(query)) }) }, 'Show more') : 'Choose a kind or a time to see others.')];
+  const { list, periods, facets } = found;
+  if (!list.length) return h('p.quiet.none', none(found, query));
+  const chart = query.since ? 'In this time' : query.until ? 'The day before' : 'Last 24 h';
+  const columns = [[boxOfAll(list), 'box'], ['State', 'brief'], ['Deviation'], ['Owner', 'owned'], [chart, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']];
+  const more = limitOf(query) < most ? h('a', { href: viewWith({ to: Math.min(most, 4 * limitOf(query)) }) }, 'Show more') : 'Search or filter to see others.';
+  return [h('div.deviations', { 'data-key': 'rows' }, table(columns, list.map(d => row(d, periods)))),
+    found.list_truncated ? h('p.further', `These are the first ${number(list.length)} of ${number(countIn(facets, query.state))}. `, more) : null];
 }
 
 export function view(found, { query }) {
@@ -84,13 +91,13 @@ export function view(found, { query }) {
   const top = [headline(lookOfAll(found), headlineOf(found), null, aside), missing(found)];
   if (!found.summary) return h('div', null, top, upgrade());
   const checked = found.checked.filter(c => c.spec);
-  if (!checked.length && !found.list.length && !found.blind_spots.length && !query.spec) {
+  if (!checked.length && found.summary.nothing_checked && !found.blind_spots.length && !query.spec) {
     return h('div', null, top,
       empty('Begin with one of these', h('code', null, 'spex spec apply order.yaml'), ' applies a specification that you wrote, and ', h('code', null, 'spex spec discover log.csv'), ' makes one from a log of events.'),
       command('spex spec list'));
   }
-  const flags = Object.entries({ spec: query.spec, state: statesOf(query).join(), kind: query.kind, since: query.since, until: query.until }).filter(([, v]) => v).map(([k, v]) => ` --${k} ${quoted(v)}`);
+  const controls = filters(query, found.facets, found.specs ?? checked.map(c => c.spec));
   return h('div', null, top,
-    h('div.split.list', { 'data-key': 'list' }, h('div', null, filters(query, found.summary), rows(found, query)), beside(found, checked)),
-    command(`spex deviations${flags.join('')}`));
+    h('div.split.list', { 'data-key': 'list' }, h('div', null, controls, rows(found, query), selectionBar()), beside(found, checked)),
+    command(commandOf(query)));
 }

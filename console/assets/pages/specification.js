@@ -4,10 +4,10 @@ import { h, name } from '../dom.js';
 import { aboutVersion, api } from '../api.js';
 import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
-import { many, moves, withRules } from '../charts.js';
+import { many, moves } from '../charts.js';
 import { change, command, headline, link, quoted, step } from '../parts.js';
 import { countBadges, countsNote, loadCounts } from '../counts.js';
-import { blindSpots, headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { blindSpots, headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
 import { ruleLink, violations } from '../rules.js';
 
 export const title = ({ path }) => path[1];
@@ -19,15 +19,14 @@ export async function load({ path, query }, signal) {
     api.model(spec, query.version, signal), api.deviations({ ...asked, spec_version: query.version }, signal),
     api.changes({ subject: spec, limit: 20 }, signal).catch(() => ({ changes: [] })), loadCounts(spec, signal),
   ]);
-  // The state of a deviation is about all versions, and a list that is cut may lack those of rules.
-  const [found, ofRules, { learned, stays }] = await Promise.all([
+  // The state of a deviation is about all versions.
+  const [found, { learned, stays }] = await Promise.all([
     query.version ? api.deviations({ ...asked, only_list: true }, signal) : steps,
-    query.version || steps.list_truncated ? api.deviations({ ...asked, only_list: true, kinds: ['rule_broken', 'rule_overdue'] }, signal) : steps,
     aboutVersion(spec, model.info.spec_version, signal),
   ]);
   const own = list => list.filter(one => one.spec_version === model.info.spec_version);
   return {
-    model, learned, stays, found, counts, changes: changes.changes, rules: own(steps.rules), deviations: own(steps.deviations), violated: (ofRules.list || []).filter(d => unsettled.includes(d.state)),
+    model, learned, stays, found, counts, changes: changes.changes, rules: own(steps.rules), deviations: own(steps.deviations),
   };
 }
 
@@ -35,7 +34,7 @@ const modeOf = info => ({ SEALED: 'sealed', LEARNING: 'learning', SEALING: 'bein
 
 const item = (href, content, n, sign = null) => h('li', { 'data-key': href + content.textContent }, sign, href ? h('a', { href }, content) : content, h('span', null, n));
 
-const ruleItem = r => item(ruleLink(r.spec, r.spec_version, r.rule.name), h('b', null, name(r.rule.name)),
+const ruleItem = r => item(ruleLink(r.spec, r.spec_version, r.rule.name), name(r.rule_title || r.rule.name),
   [[r.counts.passed, 'passed'], [violations(r), r.rule.expect.length ? 'overdue' : 'broken'], [r.counts.unchecked, 'unchecked']].filter(([n], i) => !i || Number(n)).map(([n, word]) => `${number(n)} ${word}`).join(', '));
 
 const stayItem = ({ part, actions, states }) => item('', h('span.step', null, h('b', null, name(actions.join(', '))),
@@ -52,10 +51,10 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, learned, stays, found, rules, violated, counts, deviations, changes }, { path, query }) {
+export function view({ model, learned, stays, found, rules, counts, deviations, changes }, { path, query }) {
   const spec = path[1], { info } = model;
   const undrawn = m => m.mark === 'never' && m.from === m.to && stays.some(s => s.actions.includes(m.action)); // as the server leaves them out
-  const all = withRules(moves(model, deviations), rules, violated).filter(m => !undrawn(m));
+  const all = moves(model, deviations).filter(m => !undrawn(m));
   const views = all.length > many;
   const mode = views ? query.view || 'main' : 'all';
   const fields = { spec_version: info.spec_version, view: { main: 'GRAPH_VIEW_MAIN', deviations: 'GRAPH_VIEW_DEVIATIONS' }[mode] };

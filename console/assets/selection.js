@@ -1,0 +1,97 @@
+// @ts-check
+// Several lines of the list, and one decision for all of them.
+//
+// The ticked boxes are the selection. So a line that leaves the list leaves the selection too, and nobody marks what is not shown.
+
+import { triageForm } from './decision.js';
+import { h } from './dom.js';
+import { count } from './format.js';
+import { mayDecide } from './session.js';
+
+/** @typedef {{id: string, spec: string}} Deviation */
+
+const most = 100; // of one request, which the server applies as a whole or not at all
+
+/** @type {() => HTMLInputElement[]} */
+const boxes = () => Array.from(document.querySelectorAll('input.pick'));
+
+/** @type {() => HTMLInputElement[]} */
+const ticked = () => boxes().filter(box => box.checked);
+
+/** @type {() => void} */
+const changed = () => document.querySelector('.selection')?.dispatchEvent(new Event('spex:select'));
+
+/** Ticks as many of some boxes as there is room for, or clears them. @type {(some: HTMLInputElement[], tick: boolean) => void} */
+function set(some, tick) {
+  for (const box of some) box.checked = false;
+  const room = most - ticked().length;
+  for (const box of some.slice(0, room)) box.checked = tick;
+  changed();
+}
+
+/** @type {() => void} */
+export const clearSelection = () => set(boxes(), false);
+
+/** Selects all lines, or none if no more can be selected. @type {() => void} */
+export const selectAll = () => set(boxes(), ticked().length < Math.min(most, boxes().length));
+
+let lastClicked = '';
+
+/** With Shift, a click counts for all boxes since the last click. @type {(event: MouseEvent) => void} */
+function onclick(event) {
+  const box = /** @type {HTMLInputElement} */ (event.target);
+  const all = boxes();
+  const to = all.indexOf(box);
+  const last = all.findIndex(each => each.value === lastClicked);
+  const from = event.shiftKey && last >= 0 ? last : to;
+  lastClicked = box.value;
+  set(all.slice(Math.min(from, to), Math.max(from, to) + 1), box.checked);
+}
+
+/** The box of a line, if the caller may mark it. @type {(d: Deviation, title: string) => HTMLElement | null} */
+export function boxOf(d, title) {
+  return mayDecide(d.spec) ? h('input.pick', { type: 'checkbox', value: d.id, 'aria-label': `Select ${title}`, onclick }) : null;
+}
+
+/** The box for all lines, if the caller may mark any. @type {(list: Deviation[]) => HTMLElement | null} */
+export function boxOfAll(list) {
+  const attributes = { type: 'checkbox', id: 'pick-all', 'aria-label': 'Select all', onclick: selectAll };
+  return list.some(d => mayDecide(d.spec)) ? h('input', attributes) : null;
+}
+
+/** Returns the bar that holds the form while lines are selected, and then says what it did. @type {() => HTMLElement} */
+export function selectionBar() {
+  const bar = h('section.selection', { 'data-key': 'selection', 'data-own': 'selection' });
+  const counter = h('b');
+  const result = h('p.result', { role: 'status' });
+  const heading = h('p', counter, ' ', h('button.plain', { type: 'button', onclick: clearSelection }, 'Clear'));
+  const form = triageForm({
+    heading,
+    selected: () => ticked().map(box => box.value),
+    done: (/** @type {Node} */ text, /** @type {number} */ n) => {
+      clearSelection();
+      result.replaceChildren(h('b', `${count(n, 'deviation')}: `), text);
+    },
+  });
+  const draw = () => {
+    const n = ticked().length;
+    const rest = boxes().length - n;
+    counter.textContent = n === most && rest ? `${n} selected, which is the most at once` : `${n} selected`;
+    Object.assign(document.getElementById('pick-all') ?? {}, { checked: n > 0 && !rest, indeterminate: n > 0 && rest > 0 });
+    form.hidden = n === 0;
+    if (form.hidden) form.reset();
+  };
+  bar.addEventListener('spex:select', () => {
+    result.replaceChildren();
+    draw();
+  });
+  let view = location.hash;
+  bar.adopt = () => {
+    if (view !== location.hash) result.replaceChildren();
+    view = location.hash;
+    queueMicrotask(draw); // after the lines that have left are removed
+  };
+  form.hidden = true;
+  bar.append(form, result);
+  return bar;
+}
