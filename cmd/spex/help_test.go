@@ -2,13 +2,17 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 )
 
-// The help of a command has the flags that mean something to it, and each command has its place in the list.
+// The help of a command has the flags that mean something to it.
 func TestHelp(t *testing.T) {
 	sh := newShell(nil)
 	for command, connects := range map[string]bool{"server": false, "cert ca": false, "spec lint": false, "spec list": true, "backup verify": false, "backup create": true, "log info": false} {
@@ -17,23 +21,65 @@ func TestHelp(t *testing.T) {
 			t.Errorf("the help of %s:\n%s", command, text)
 		}
 	}
-	text := sh.mustRun(t, cli.ExitOK, "--help")
-	_, others, _ := strings.Cut(text, "Other commands:")
-	others, _, _ = strings.Cut(others, "Flags:")
-	if n := len(strings.Split(strings.TrimSpace(others), "\n")); n != 2 || strings.Contains(text, "[command]") {
-		t.Errorf("%d commands are in no group, want completion and version: %s", n, others)
-	}
-	for _, c := range commands(&cli.App{}) {
-		if c.IsAvailableCommand() && !strings.Contains(text, "\n  "+c.Name()+"  ") {
-			t.Errorf("the help does not list %s", c.Name())
+}
+
+func TestHelpFitsOneScreen(t *testing.T) {
+	opening := regexp.MustCompile(`^Check .*\n\nDaily work:\n  deviations  .*\n  instance  .*\n  spec  .*\n  watch  .*\n  log check  .*\n  dev  .*\n\nExample:`)
+	for _, args := range [][]string{{}, {"--help"}, {"-h"}, {"help"}} {
+		text := newShell(nil).mustRun(t, cli.ExitOK, args...)
+		if n := strings.Count(text, "\n"); n > 24 {
+			t.Errorf("%v: %d lines", args, n)
+		}
+		for line := range strings.SplitSeq(text, "\n") {
+			if len(line) > 80 {
+				t.Errorf("%v: %d columns: %s", args, len(line), line)
+			}
+		}
+		if !opening.MatchString(text) {
+			t.Errorf("%v does not open with the purpose, the daily work and an example:\n%s", args, text)
 		}
 	}
-	firstScreen := strings.Join(strings.Split(text, "\n")[:20], "\n")
-	if !regexp.MustCompile(`(?s)^Spex checks .*Example:.*\n  dev  .*\n  spec apply  .*\n  instance transition  .*\n  deviations  .*\n  log check  `).MatchString(firstScreen) {
-		t.Errorf("the help does not open with the purpose, an example and the five commands:\n%s", firstScreen)
+}
+
+func TestHelpLeadsToEveryCommandAndFlag(t *testing.T) {
+	sh := newShell(nil)
+	screen := sh.mustRun(t, cli.ExitOK, "--help")
+	if !regexp.MustCompile(`Other: +completion namespaces version\n`).MatchString(screen) {
+		t.Errorf("a command is in no group:\n%s", screen)
 	}
-	if !strings.Contains(text, "The exit status is 0") {
-		t.Error("the help lacks the exit statuses")
+	pointer := regexp.MustCompile(`'spex (help.*?)'`).FindStringSubmatch(screen)
+	if pointer == nil {
+		t.Fatalf("nothing leads to the full list:\n%s", screen)
+	}
+	full := sh.mustRun(t, cli.ExitOK, strings.Fields(pointer[1])...)
+
+	root := newRootCommand(&cli.App{})
+	root.InitDefaultCompletionCmd()
+	_, more, _ := strings.Cut(screen, "More commands:")
+	for _, c := range root.Commands() {
+		described := strings.Contains(screen, "\n  "+c.Name()+" ")
+		named := slices.Contains(strings.Fields(more), c.Name())
+		if c.IsAvailableCommand() && described == named {
+			t.Errorf("the screen does not have %s once", c.Name())
+		}
+	}
+	var visit func(group *cobra.Command)
+	visit = func(group *cobra.Command) {
+		for _, c := range group.Commands() {
+			path := strings.TrimPrefix(c.CommandPath(), "spex ")
+			if n := strings.Count(full, "\n  "+path+"  "); (n == 1) != c.IsAvailableCommand() {
+				t.Errorf("the full list has %s %d times", path, n)
+			}
+			visit(c)
+		}
+	}
+	visit(root)
+	wanted := []string{"--help ", "--version ", "The exit status is 0", "A signal ends", "SPEX_TOKEN_FILE"}
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { wanted = append(wanted, "--"+f.Name+" ") })
+	for _, want := range wanted {
+		if !strings.Contains(full, want) {
+			t.Errorf("the full list lacks %q", want)
+		}
 	}
 }
 

@@ -36,10 +36,10 @@ so, and a second signal ends it at once.
 
 A cluster that runs with --auth on requires a token: name its file in SPEX_TOKEN_FILE.`
 
-const rootExample = `  spex dev --demo                          # a shop with bugs; go on in another terminal
-  spex instance init order order-17        # an order begins
-  spex instance transition order-17 ship   # forbidden: nobody has paid
-  spex deviations                          # what is wrong, and how often`
+const rootExample = `  spex dev --demo                         # a shop with bugs; leave it running
+  spex instance init order order-17       # in another terminal: an order begins
+  spex instance transition order-17 ship  # forbidden: nobody has paid
+  spex deviations                         # what is wrong, and how often`
 
 // otherWords are what people type for a command, by its path. They only lead to a hint, and run nothing.
 var otherWords = map[string]string{
@@ -85,12 +85,11 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	a.AddFlags(root)
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
-		cli.CommandGroup{Title: "Start with these commands", Names: "dev spec/apply instance/transition deviations log/check"},
-		cli.CommandGroup{Title: "Check a running system", Names: "spec instance watch outbox attach ingest replay refused namespaces"},
-		cli.CommandGroup{Title: "Check files, without a server", Names: "log diff lts"},
-		cli.CommandGroup{Title: "Run a cluster", Names: "server cluster cert token changes notify backup restore recover"},
-		cli.CommandGroup{Title: "Test under faults and load", Names: "drill bench"},
-		cli.CommandGroup{Title: "Learn what a system does, if its states are not those of the specification", Names: "model check"})
+		cli.CommandGroup{Title: "Daily work", Names: "deviations instance spec watch log/check dev"},
+		cli.CommandGroup{Title: "Send steps", Names: "attach ingest outbox replay refused"},
+		cli.CommandGroup{Title: "Operate", Names: "server cluster cert token changes notify backup restore recover"},
+		cli.CommandGroup{Title: "Stress test", Names: "drill bench"},
+		cli.CommandGroup{Title: "Models", Names: "model check diff lts"})
 	return root
 }
 

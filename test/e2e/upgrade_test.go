@@ -28,14 +28,14 @@ func releasedPrograms(t *testing.T) []string {
 	return released
 }
 
-// hasCommand reports whether the help of a program lists a command.
+// hasCommand reports whether a program offers a command to a shell. Unlike the help, that list has one form in all releases.
 func hasCommand(t *testing.T, program, name string) bool {
 	t.Helper()
-	help := startCommand(t, program, os.Environ(), "--help").wait()
-	if help.code != 0 || !strings.Contains(help.stdout, "\n  server ") {
-		t.Fatalf("%s --help lists no commands: %s%s", program, help.stdout, help.stderr)
+	offer := startCommand(t, program, os.Environ(), "__complete", "").wait()
+	if offer.code != 0 || !strings.Contains(offer.stdout, "\nserver\t") {
+		t.Fatalf("%s offers no commands: %s%s", program, offer.stdout, offer.stderr)
 	}
-	return strings.Contains(help.stdout, "\n  "+name+" ")
+	return strings.Contains("\n"+offer.stdout, "\n"+name+"\t")
 }
 
 // holdUpgrades is a variable and no flag, since the oldest release would refuse the flag.

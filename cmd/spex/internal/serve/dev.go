@@ -54,7 +54,7 @@ func NewDevCommand(a *cli.App, version string) *cobra.Command {
 	o := &devOptions{version: version}
 	cmd := &cobra.Command{
 		Use:   "dev [flags] [-- COMMAND...]",
-		Short: "Run a whole cluster in this process, to try Spex out or to check tests",
+		Short: "Run a cluster in this process, to try Spex out or to check tests",
 		Long: `Run a whole cluster in this process, on loopback, until it is interrupted.
 
 Nothing is simplified: the nodes gossip, elect leaders, replicate, and store on
