@@ -153,7 +153,7 @@ func (c *Caller) refuse(r *auth.Rights, d *Denied) error {
 	if grants := r.Grants(); len(grants) > 0 {
 		has = "it has " + auth.FormatGrants(grants)
 	}
-	err := fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may not do this: %v, and %s. An admin gives grants with `spex token create`", c.Name, d, has)
+	err := fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "%s may not do this: %v, and %s. %s", c.Name, d, has, d.remedy(r))
 	c.guard.refusals.add(c, d.Method, err)
 	if c.advisory {
 		return nil

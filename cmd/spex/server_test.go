@@ -36,12 +36,18 @@ func startServer(t *testing.T) *server.Server {
 // startServerOn is startServer with a clock that the test can move.
 func startServerOn(t *testing.T, clock *serverClock) *server.Server {
 	t.Helper()
+	return startGuardedServer(t, clock, server.Auth{})
+}
+
+// startGuardedServer is startServerOn with a choice of whom the server admits.
+func startGuardedServer(t *testing.T, clock *serverClock, callers server.Auth) *server.Server {
+	t.Helper()
 	timing := shard.LAN()
 	timing.Refused = 5 * time.Millisecond // a lone node need not wait for another leader
 	s, err := server.Start(server.Config{
 		Name: "n1", ClusterName: "demo", DataDir: t.TempDir(), Version: "v9.8.7",
 		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
-		Expect: 1, Shards: 1, Replicas: 1, Timing: timing,
+		Expect: 1, Shards: 1, Replicas: 1, Timing: timing, Auth: callers,
 		// On a busy machine, too, the answer to a step has its verdict.
 		JudgeBudget: time.Minute,
 		Hooks:       clock.drive(server.Hooks{}),

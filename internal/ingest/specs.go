@@ -65,7 +65,7 @@ func (s *specs) fetch(ctx context.Context) (failure error) {
 		switch {
 		case errors.Is(err, client.ErrPermissionDenied):
 			s.warn(fmt.Sprintf("the token may not read the specification %s, so the mapping is not compared with it, and values are not "+
-				"converted to its types: rules may be unchecked. Grant the role reader for it", name))
+				"converted to its types: rules may be unchecked. %s", name, messageOf(err)))
 		case err != nil:
 			failure = cmp.Or(failure, err)
 		case !proto.Equal(def, s.known[name]): // another cluster may have the same number for another version

@@ -109,8 +109,12 @@ func TestValuesFollowTheSpecification(t *testing.T) {
 
 func TestTokenThatMayNotReadIsNamed(t *testing.T) {
 	c := &typedCluster{kind: typesv1.DataType_DATA_TYPE_DURATION, refusal: client.ErrPermissionDenied, data: map[string]map[string]string{}}
-	if _, log := c.ingest(t, func(put func(int, string)) { put(1, "PT1M") }); c.data["m:1"]["ttl"] != "PT1M" || !strings.Contains(log, "may not read the specification job") {
+	_, log := c.ingest(t, func(put func(int, string)) { put(1, "PT1M") })
+	if c.data["m:1"]["ttl"] != "PT1M" || !strings.Contains(log, "may not read the specification job") {
 		t.Error(c.data, log)
+	}
+	if !strings.Contains(log, c.refusal.Error()) {
+		t.Errorf("the log lacks the refusal, which has the remedy: %s", log)
 	}
 }
 
