@@ -88,7 +88,7 @@ func (c *catalog) needLevel(ctx context.Context, need uint32, call string) error
 		return err
 	}
 	if level := c.machine.Cluster().FeatureLevel; level < need {
-		return feature.Refusal(call+" needs", need, level, "upgrade all nodes first, and see `spex cluster upgrade`")
+		return feature.Refusal(call+" needs", need, level, feature.UpgradeAll)
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // MinAttempt is the least time limit for one attempt at a server, even if --timeout is short. The whole
@@ -60,37 +59,6 @@ func (a *App) WithQuietClient(ctx context.Context, attempt time.Duration, body f
 		return err
 	}
 	return errors.Join(body(c), c.Close())
-}
-
-// hints maps the reason of an API error to what the user can do about it.
-var hints = map[typesv1.Reason]string{
-	typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND:            "see 'spex spec list' and --namespace, or apply it with 'spex spec apply FILE'",
-	typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND:               "import a model with 'spex model import FILE', or begin learning with 'spex model learn SPEC'",
-	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:      "see 'spex instance list' and --namespace, or begin it with 'spex instance init SPEC ID'",
-	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE: "choose another id, or delete the instance with 'spex instance delete ID'",
-	typesv1.Reason_REASON_SEQUENCE_MISMATCH:                  "another writer moved the instance: look at 'spex instance get ID'",
-	typesv1.Reason_REASON_REQUEST_ID_REUSED:                  "a retry must repeat its request exactly: give another step a request id of its own",
-	typesv1.Reason_REASON_OUTCOME_UNKNOWN:                    "nobody can tell whether the request was applied: look at 'spex instance get ID'",
-	typesv1.Reason_REASON_NO_LEADER:                          "the shard has no leader: see 'spex cluster status', and try again when a majority of its replicas runs",
-	typesv1.Reason_REASON_NOT_LEADER:                         "try again: the leader is changing",
-	typesv1.Reason_REASON_QUEUE_FULL:                         "the cluster is busy: try again, or send less at once",
-	typesv1.Reason_REASON_MODEL_LIMIT:                        "does an identifier or a time occur in the names of states? Models are for a bounded set of states",
-	typesv1.Reason_REASON_MODEL_MODE:                         "see the mode in 'spex model list'",
-	typesv1.Reason_REASON_SEAL_ABORTED:                       "the model is learning again: find the shard that does not answer with 'spex cluster status', then seal again",
-	typesv1.Reason_REASON_WRONG_CLUSTER:                      "check --addr",
-	typesv1.Reason_REASON_FEATURE_LEVEL:                      "'spex cluster upgrade' shows which servers to upgrade, or how to finish",
-	typesv1.Reason_REASON_GROUP_HALTED:                       "read the log of that server: it needs a newer release or repair",
-}
-
-// hintFor returns what a user can do about a failure of the API, or "".
-func hintFor(failure *client.Error) string {
-	if hint := hints[failure.Reason]; hint != "" {
-		return hint
-	}
-	if failure.Code == codes.Unimplemented {
-		return "the server is older than this command, or the address is not a client listener: check --addr"
-	}
-	return ""
 }
 
 // unreachable reports whether a call failed because gRPC could not connect to a server, and why. A server

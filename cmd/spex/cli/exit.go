@@ -94,7 +94,8 @@ func (a *App) Describe(err error) string {
 	if errors.Is(err, context.Canceled) {
 		return "interrupted"
 	}
-	text, hint := strings.TrimPrefix(termtext.Error(err), "spex: "), ""
+	text := strings.TrimPrefix(termtext.Error(err), "spex: ")
+	hint := hintFor(err)
 	var failure *client.Error
 	var partial *client.PartialError
 	var insecure *client.TLSError
@@ -104,7 +105,6 @@ func (a *App) Describe(err error) string {
 	if errors.As(err, &failure) {
 		// The code of the reason is for programs, the message for people.
 		text = strings.Replace(text, termtext.Visible(failure.Error()), termtext.Visible(failure.Message), 1)
-		hint = hintFor(failure)
 		if errors.As(err, &insecure) {
 			return "no connection with TLS: " + insecure.Problem
 		}
@@ -117,9 +117,6 @@ func (a *App) Describe(err error) string {
 			text = "no server answers at " + strings.Join(addrs, ", ")
 			hint = termtext.Visible(why) + "; start one with 'spex dev' or 'spex server', or give --addr"
 		}
-	}
-	if hint == "" && errors.Is(err, context.DeadlineExceeded) {
-		hint = "does the cluster have a quorum? See 'spex cluster status', or raise --timeout"
 	}
 	text = steptext.Prose(text)
 	if hint == "" {
