@@ -262,16 +262,19 @@ func judge(t *statev1.Topic, r *spexv1.Report) {
 	}
 }
 
-// date notes when a step was stored, and when it happened. A topic has event times only once a report had one: older
-// senders would not keep them up to date, and they are gone by then.
+// date notes when a step was stored, and when it happened. A topic has event times only once a report had one, or a missed
+// deadline.
 func date(t *statev1.Topic, r *spexv1.Report) {
 	seen, stored := t.GetSeen(), r.GetTime().AsTime().UnixNano()
 	happened := stored
-	if r.GetEventTime() != nil && r.GetFinding().GetDeadline() == nil { // else it is the time of the step that opened the deadline
+	missed := missesDeadline(t, r)
+	if missed {
+		happened = min(r.GetDeadline().AsTime().UnixNano(), stored)
+	} else if r.GetEventTime() != nil && r.GetFinding().GetDeadline() == nil { // else it is the time of the step that opened the deadline
 		happened = r.GetEventTime().AsTime().UnixNano()
 	}
 	first, last := cmp.Or(seen.FirstEventTime, t.FirstTime, happened), cmp.Or(seen.LastEventTime, seen.LastTime, happened)
-	if r.GetEventTime() != nil || seen.LastEventTime != 0 {
+	if missed || r.GetEventTime() != nil || seen.LastEventTime != 0 {
 		seen.FirstEventTime, seen.LastEventTime = min(first, happened), max(last, happened)
 	}
 	if happened >= last {

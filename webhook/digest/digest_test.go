@@ -314,3 +314,25 @@ func TestNextSenderDoesNotCountAStepAgain(t *testing.T) {
 	l.now = l.now.Add(time.Hour)
 	l.want("its other reports")
 }
+
+func TestMissedDeadlinesDateTheirTopic(t *testing.T) {
+	l := newLab(t, Rules{Every: time.Hour})
+	yearsAgo := func(n int) time.Time { return begin.AddDate(-n, 0, 0) }
+	for _, age := range []int{2, 1, 4, 3} {
+		r := deviation(begin, fmt.Sprint(age), "pay")
+		r.Kind = typesv1.ReportKind_REPORT_KIND_TIMEOUT
+		r.Deadline = timestamppb.New(yearsAgo(age))
+		l.take(r)
+		r.Kind = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
+		r.Finding = &typesv1.Finding{Kind: r.Kind, Rule: "soon", Deadline: r.Deadline}
+		r.EventTime = timestamppb.New(yearsAgo(9))
+		l.take(r)
+	}
+	l.want("old deadlines are news", "timeout  0+4 of 4", "rule_overdue  0+4 of 4")
+	for _, topic := range l.State().GetTopics() {
+		seen := topic.GetSeen()
+		if seen.FirstEventTime != yearsAgo(4).UnixNano() || seen.LastEventTime != yearsAgo(1).UnixNano() || seen.LastInstance != "1" {
+			t.Errorf("%s: %v", topic.Kind, seen)
+		}
+	}
+}

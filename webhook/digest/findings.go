@@ -32,9 +32,14 @@ func (d *Digest) keptUntil(t *statev1.Topic) int64 {
 	return last + every
 }
 
+// missesDeadline reports whether a report counts for a topic as a passed deadline.
+func missesDeadline(t *statev1.Topic, r *spexv1.Report) bool {
+	return r.GetDeadline() != nil && (t.GetKind() == Timeout || t.GetKind() == RuleOverdue)
+}
+
 // noteDeadline prepares a topic for a report about a passed deadline. A topic that was only kept for withdrawals begins anew.
 func (d *Digest) noteDeadline(t *statev1.Topic, r *spexv1.Report, now time.Time) {
-	if r.GetDeadline() == nil || t.GetKind() != Timeout && t.GetKind() != RuleOverdue {
+	if !missesDeadline(t, r) {
 		return
 	}
 	if told(t) && now.UnixNano()-t.GetSeen().GetLastTime() >= int64(d.rules.Every) {

@@ -83,9 +83,12 @@ func (r reader) outlineSteps(most int, leftOut func(fsm.DeviationCount)) (list [
 func trim(d *spexv1.DeviationInfo) {
 	d.Explanation, d.Reason, d.Grade, d.FirstInstance = "", "", "", ""
 	d.Course = nil
-	d.FirstTime = cmp.Or(d.FirstEventTime, d.FirstTime)
+	if !triage.MissesDeadline(d) { // else its state needs one time, and its place the other
+		d.FirstTime = cmp.Or(d.FirstEventTime, d.FirstTime)
+		d.FirstEventTime = nil
+	}
 	d.LastTime = cmp.Or(d.LastEventTime, d.LastTime)
-	d.FirstEventTime, d.LastEventTime = nil, nil
+	d.LastEventTime = nil
 	if d.LastInstance != "" {
 		d.LastInstance = someInstance
 	}
@@ -97,6 +100,5 @@ func trim(d *spexv1.DeviationInfo) {
 	}
 	for _, o := range d.Occurrences { // they stay, since another shard may have their withdrawals
 		o.Explanation = ""
-		o.EventTime = nil
 	}
 }

@@ -200,7 +200,33 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 			d.Explanation = d.RunViolation.GetExplanation()
 		}
 	}
+	if d.Kind != triage.Step {
+		r.setLast(d, e)
+	}
 	return d
+}
+
+// setLast gives a part the finding that happened last, of those that its entry has kept. After a replay, that may be the first
+// that was stored.
+func (r reader) setLast(d *spexv1.DeviationInfo, e *ledger.Entry) {
+	last := e.Example()
+	if last == nil {
+		return
+	}
+	for _, report := range append(slices.Clip(e.Recent), e.First) {
+		stands := report.GetStep() != nil && !report.GetFinding().GetWithdrawn()
+		if stands && ledger.Happened(report) > ledger.Happened(last) {
+			last = report
+		}
+	}
+	o := unexplained(last)
+	d.LastInstance, d.LastTime, d.LastEventTime = o.Instance, o.Time, o.EventTime
+	if e.Rule != "" {
+		d.Transition = &typesv1.Transition{Action: last.GetFinding().GetAction()}
+	}
+	if !r.outline {
+		d.Explanation = cmp.Or(r.explain(last), d.Explanation)
+	}
 }
 
 func (r reader) occurrence(report *statev1.ReportRecord) *spexv1.Occurrence {
@@ -226,12 +252,16 @@ func (r reader) explain(report *statev1.ReportRecord) string {
 	return report.GetJudgement().GetExplanation()
 }
 
-// happened returns the event time of a report. That of a missed deadline is about the step which opened it, so it is left out.
+// happened returns the event time of a report, or the deadline that was missed. Any other report with a deadline has neither: its
+// event time is when the wait began.
 func happened(report *statev1.ReportRecord) *timestamppb.Timestamp {
-	if report.GetDeadline() != 0 {
-		return nil
+	switch {
+	case report.GetDeadline() == 0:
+		return triage.Timestamp(report.GetEventTime())
+	case report.GetKind() == ledger.Timeout, report.GetKind() == ledger.Overdue:
+		return triage.Timestamp(ledger.Happened(report))
 	}
-	return triage.Timestamp(report.GetEventTime())
+	return nil
 }
 
 func (r reader) of(name string) *spexv1.Checked {

@@ -174,6 +174,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 		spec := f.Specs[s.Spec]
 		spec.leftOut = omitted[s.Id]
 		spec.Judge(s.DeviationInfo, s.versions, now)
+		chooseFirst(s.DeviationInfo)
 		list = append(list, s.DeviationInfo)
 	}
 	return list

@@ -37,14 +37,14 @@ func (l leftOut) mayCover(r *statev1.ReleaseRecord) bool {
 
 // judge reports whether a deviation is back, and adds the reason to its triage. afterMark says whether it has happened since the decision.
 func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
-	d.Triage.ReleaseUnseen = f.since("", FirstAt(d)) == 0
+	d.Triage.ReleaseUnseen = f.since("", beganAt(d)) == 0
 	if f.faulty == nil { // nothing tells which releases the findings have
 		return afterMark
 	}
 	var newest int64
 	for _, r := range f.faulty.Releases {
 		release := provenance.Release(r.Release)
-		since := f.since(release.Service(), FirstAt(d))
+		since := f.since(release.Service(), beganAt(d))
 		if since != 0 {
 			d.Triage.ReleaseUnseen = false
 		}

@@ -21,9 +21,7 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	if nanos(d.GetLastStoredTime()) > nanos(into.GetLastStoredTime()) {
 		into.LastStoredTime = d.GetLastStoredTime()
 	}
-	if at := FirstAt(d); at != 0 && (at < FirstAt(into) || FirstAt(into) == 0) {
-		into.FirstInstance, into.FirstTime, into.FirstEventTime = d.GetFirstInstance(), d.GetFirstTime(), d.GetFirstEventTime()
-	}
+	addFirst(into, d)
 	newer := lastAt(d) > lastAt(into)
 	if newer {
 		into.LastInstance, into.LastTime, into.LastEventTime, into.SpecVersion = d.GetLastInstance(), d.GetLastTime(), d.GetLastEventTime(), d.GetSpecVersion()
@@ -32,7 +30,8 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 		into.RulesOfVersion = d.GetRulesOfVersion()
 	}
 	into.RunViolation = cmp.Or(into.GetRunViolation(), d.GetRunViolation())
-	if c := Graver(d, into); c > 0 || c == 0 && newer && d.GetRule() != "" {
+	explainsLast := newer && (d.GetRule() != "" || d.GetKind() == Timeout)
+	if c := Graver(d, into); c > 0 || c == 0 && explainsLast {
 		into.Conformance, into.Allowed, into.Transition = d.GetConformance(), d.GetAllowed(), d.GetTransition()
 		into.Verdict, into.Reason, into.Explanation, into.Grade = cmp.Or(d.GetVerdict(), into.Verdict), d.GetReason(), d.GetExplanation(), d.GetGrade()
 	}
@@ -60,22 +59,68 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	}
 }
 
+// addFirst is the part of Add for the first finding.
+func addFirst(into, d *spexv1.DeviationInfo) {
+	beganFirst := precedes(beganAt(d), beganAt(into))
+	if precedes(FirstAt(d), FirstAt(into)) {
+		into.FirstInstance, into.FirstEventTime = d.GetFirstInstance(), d.GetFirstEventTime()
+	}
+	if beganFirst {
+		into.FirstTime = d.GetFirstTime()
+	}
+}
+
+// precedes reports whether the time a is before b. 0 stands for an unknown time, which comes last.
+func precedes(a, b int64) bool { return a != 0 && (a < b || b == 0) }
+
 // withdraw takes what was withdrawn out of the sum of all parts. After a split, one shard has a finding, and another its withdrawal.
-// The newest finding that is left stands for the deviation.
 func withdraw(d *spexv1.DeviationInfo) {
 	d.Count -= min(d.Count, d.Withdrawn)
 	d.Occurrences = Standing(d.Occurrences)
 	if d.Kind == Step { // one that its run proves forbidden has two reports
 		d.Occurrences = slices.CompactFunc(d.Occurrences, func(a, b *spexv1.Occurrence) bool { return a.Instance == b.Instance && a.Seq == b.Seq })
-	} else if len(d.Occurrences) > 0 {
-		o := d.Occurrences[0]
-		d.LastInstance, d.LastTime, d.LastEventTime, d.LastStoredTime, d.Explanation = o.Instance, o.Time, o.EventTime, o.Time, o.Explanation
+	} else {
+		chooseLast(d)
 	}
 	var owed int64
 	for i := range d.Course {
 		owed, d.Course[i] = min(d.Course[i]+owed, 0), max(d.Course[i]+owed, 0)
 	}
 }
+
+// chooseLast lets the finding that happened last stand for a sum whose occurrences have no withdrawals.
+func chooseLast(d *spexv1.DeviationInfo) {
+	if d.Withdrawn > 0 { // another shard may have withdrawn the last finding of a part
+		d.LastInstance, d.Explanation = "", ""
+		d.LastTime, d.LastEventTime = d.LastStoredTime, nil
+	}
+	if len(d.Occurrences) == 0 {
+		return
+	}
+	d.LastStoredTime = d.Occurrences[0].Time
+	o := slices.MaxFunc(d.Occurrences, byHappening)
+	if d.LastInstance == "" || occurredAt(o) >= lastAt(d) {
+		d.LastInstance, d.Explanation = o.Instance, o.Explanation
+		d.LastTime, d.LastEventTime = o.Time, o.EventTime
+	}
+}
+
+// chooseFirst corrects a sum that has an occurrence from before its first finding: a ledger keeps the finding that it stored first.
+// Occurrences come and go, so no state may depend on the result, and FirstTime stays.
+func chooseFirst(d *spexv1.DeviationInfo) {
+	orderedByShards := d.Kind == Step && FirstAt(d) <= lastAt(d)
+	if orderedByShards || len(d.Occurrences) == 0 {
+		return
+	}
+	o := slices.MinFunc(d.Occurrences, byHappening)
+	if occurredAt(o) < FirstAt(d) {
+		d.FirstInstance, d.FirstEventTime = o.Instance, Timestamp(occurredAt(o))
+	}
+}
+
+func occurredAt(o *spexv1.Occurrence) int64 { return nanos(cmp.Or(o.GetEventTime(), o.GetTime())) }
+
+func byHappening(a, b *spexv1.Occurrence) int { return cmp.Compare(occurredAt(a), occurredAt(b)) }
 
 // Standing removes the withdrawals from occurrences that begin with the newest, each with the finding before it. A step may be
 // accused again after a withdrawal.
@@ -102,6 +147,19 @@ func lastHappened(d *spexv1.DeviationInfo) int64 {
 // FirstAt returns when the first step of a deviation happened, in Unix nanoseconds, or 0 if that is not known.
 func FirstAt(d *spexv1.DeviationInfo) int64 {
 	return nanos(cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()))
+}
+
+// MissesDeadline reports whether a deviation is a timeout or an overdue rule. Its event times are deadlines.
+func MissesDeadline(d *spexv1.DeviationInfo) bool {
+	return d.GetKind() == Timeout || d.GetKind() == RuleOverdue
+}
+
+// beganAt is FirstAt for states and time ranges, for which a missed deadline begins when the cluster finds it.
+func beganAt(d *spexv1.DeviationInfo) int64 {
+	if MissesDeadline(d) {
+		return nanos(d.GetFirstTime())
+	}
+	return FirstAt(d)
 }
 
 func lastAt(d *spexv1.DeviationInfo) int64 {
