@@ -40,9 +40,10 @@ type triageJSON struct {
 
 // occurrenceJSON is an instance that had a deviation.
 type occurrenceJSON struct {
-	Instance string        `json:"instance"` // its identifier
-	Seq      uint64        `json:"seq"`      // the step that deviated, or that opened the deadline
-	Time     view.JSONTime `json:"time"`     // when the cluster received or found it
+	Instance  string        `json:"instance"`   // its identifier
+	Seq       uint64        `json:"seq"`        // the step that deviated, or that opened the deadline
+	Time      view.JSONTime `json:"time"`       // when the cluster received or found it
+	EventTime view.JSONTime `json:"event_time"` // its event time, or the deadline that was missed
 }
 
 // summaryJSON is the document of `spex deviations --summary`.

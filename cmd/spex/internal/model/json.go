@@ -83,7 +83,7 @@ type deviationJSON struct {
 	FirstTime      view.JSONTime         `json:"first_time"`       // when the cluster received that step
 	LastInstance   string                `json:"last_instance"`    // the last instance that took it, by event time
 	LastTime       view.JSONTime         `json:"last_time"`        // when the cluster received that step
-	FirstEventTime view.JSONTime         `json:"first_event_time"` // when the first step happened, according to its sender
+	FirstEventTime view.JSONTime         `json:"first_event_time"` // when the first step happened, according to its sender; for a timeout, its deadline
 	LastEventTime  view.JSONTime         `json:"last_event_time"`  // the same for the last step
 	LastStoredTime view.JSONTime         `json:"last_stored_time"`
 	Consequences   look.ConsequencesJSON `json:"consequences"`
@@ -104,7 +104,7 @@ func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 		ID: d.GetId(), Kind: d.GetKind(), Title: d.GetTitle(), State: d.GetState(), Fails: d.GetFails(), Triage: triageToJSON(d.GetTriage()),
 		Since: view.TimeJSON(d.GetFirstTime()), Course: append([]int64{}, d.GetCourse()...), Where: d.GetWhere(),
 		Occurrences: cli.MapSlice(d.GetOccurrences(), func(o *spexv1.Occurrence) occurrenceJSON {
-			return occurrenceJSON{o.GetInstance(), o.GetSeq(), view.TimeJSON(o.GetTime())}
+			return occurrenceJSON{o.GetInstance(), o.GetSeq(), view.TimeJSON(o.GetTime()), view.TimeJSON(o.GetEventTime())}
 		}),
 
 		Spec:           d.GetSpec(),

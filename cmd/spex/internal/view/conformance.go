@@ -61,10 +61,13 @@ func Happened(event, stored JSONTime) time.Time {
 	return time.Time(stored)
 }
 
-// ShowArrival says when the cluster received a step. It is empty if that is about when the step happened.
-func ShowArrival(event, stored JSONTime) string {
+// ShowArrival says when the cluster received a step, or found that a deadline was missed. It is empty if that is about when it happened.
+func ShowArrival(event, stored JSONTime, missedDeadline bool) string {
 	if stored.Time().Sub(Happened(event, stored)).Abs() < time.Minute {
 		return ""
+	}
+	if missedDeadline {
+		return "the cluster found it at " + cli.ShowSecond(stored.Time())
 	}
 	return "the cluster received it at " + cli.ShowSecond(stored.Time())
 }

@@ -75,7 +75,7 @@ func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse
 	case d.GetLastInstance() != "" && (d.GetKind() == triage.Step || d.GetKind() == triage.Lost): // the other explanations name it
 		notes = append(notes, "by "+d.GetLastInstance())
 	}
-	notes = append(notes, ShowArrival(TimeJSON(d.GetLastEventTime()), TimeJSON(d.GetLastTime())))
+	notes = append(notes, ShowArrival(TimeJSON(d.GetLastEventTime()), TimeJSON(d.GetLastTime()), triage.MissesDeadline(d)))
 	if n := d.GetWithdrawn(); n > 0 {
 		notes = append(notes, fmt.Sprintf("not counted: %d withdrawn", n))
 	}

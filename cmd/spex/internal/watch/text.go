@@ -89,6 +89,10 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	if e.Finding != nil && (e.Finding.Withdrawn || !e.Finding.Deadline.Time().IsZero()) {
 		e.EventTime = view.JSONTime{} // it is that of an earlier step
 	}
+	missedDeadline := e.Kind == "timeout" || e.Kind == "rule_overdue"
+	if missedDeadline && e.Deadline.Time().Before(e.Time.Time()) {
+		e.EventTime = e.Deadline
+	}
 	what := e.State
 	style := cli.Faint
 	switch {
@@ -123,7 +127,7 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 		between = "\n" + indent
 	}
 	cli.Printf(w, "%s  %s  %s  %s%s%s\n", begin, p.Paint(cli.Faint, place), p.Paint(style, kind), about, between, what)
-	for _, note := range []string{e.Explanation, view.ShowData(e.Data), view.ShowArrival(e.EventTime, e.Time)} {
+	for _, note := range []string{e.Explanation, view.ShowData(e.Data), view.ShowArrival(e.EventTime, e.Time, missedDeadline)} {
 		if note == "" {
 			continue
 		}
