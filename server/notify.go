@@ -45,3 +45,7 @@ func (d decisions) SettleTime() time.Duration {
 func (d decisions) FeatureLevel() uint32 {
 	return d.s.Node().Decisions().Catalog.Cluster().FeatureLevel
 }
+
+func (d decisions) RuleTitle(key fsm.SpecKey, rule string) string {
+	return d.s.Node().Decisions().RuleTitle(key, rule)
+}

@@ -158,6 +158,20 @@ func (c *Config) settleTime() time.Duration {
 	return settle.Quiet
 }
 
+// ruleTitles are Decisions that know the descriptions of rules.
+type ruleTitles interface {
+	RuleTitle(key fsm.SpecKey, rule string) string
+}
+
+// ruleTitle returns the title of the rule of a message, or "". Every sender can read it in the catalog, so no topic keeps it.
+func (c *Config) ruleTitle(m *format.Message) string {
+	titles, ok := c.Decisions.(ruleTitles)
+	if !ok || m.Rule == "" {
+		return ""
+	}
+	return titles.RuleTitle(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Rule)
+}
+
 // mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".
 func (c *Config) mutes(key fsm.SpecKey, id string, at time.Time) bool {
 	switch {

@@ -52,6 +52,7 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 			continue // its message comes first
 		}
 		tr, a := t.GetTransition(), w.format.AlertAbout(t)
+		a.Message.RuleTitle = w.cfg.ruleTitle(a.Message)
 		until := a.Message.Time.Add(2 * w.cfg.Every) // also if withdrawals have ended it: an instance may have missed that
 		key := alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}
 		if old := w.alerts.active[key]; old != nil {

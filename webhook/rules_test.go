@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -122,6 +123,33 @@ func TestAWhollyWithdrawnTopicIsNotToldAgain(t *testing.T) {
 		made := l.made()
 		if len(made) != 3 || !strings.Contains(made[1].body, "1 finding remaining: rule soon") || !strings.Contains(made[2].body, "soon is withdrawn") {
 			t.Errorf("messages: %v", made)
+		}
+	})
+}
+
+// describing is a catalog in which every rule has a description.
+type describing struct{ Decisions }
+
+func (describing) DeletedSince(fsm.SpecKey, time.Time) bool { return false }
+
+func (describing) RuleTitle(key fsm.SpecKey, rule string) string {
+	return fmt.Sprintf("About %s of %s %d", rule, key.Name, key.Version)
+}
+
+func TestTheNextSenderKnowsTheTitleOfARule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := acceptingLab(t, Config{Format: format.Alertmanager, Decisions: describing{}})
+		l.find(rules.Broken, "once", "a", "")
+		l.change(func() { l.leader = "n2" })
+		time.Sleep(3 * time.Minute)
+		made := l.made()
+		if len(made) < 3 {
+			t.Fatalf("requests: %v", made)
+		}
+		for _, a := range made {
+			if !strings.Contains(a.body, `"summary":"order: broken: About once of order 1"`) {
+				t.Errorf("Alertmanager gets %s", a.body)
+			}
 		}
 	})
 }

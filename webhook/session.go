@@ -282,6 +282,7 @@ func (w *session) send(ctx context.Context, tasks *sync.WaitGroup, now time.Time
 	w.busy = true
 	w.trackAlerts(t)
 	number, message := t.GetMessage().GetNumber(), w.format.About(t)
+	message.RuleTitle = w.cfg.ruleTitle(message)
 	remaining := w.digest.Remaining(t)
 	tasks.Go(func() {
 		if message.Kind == digest.Withdrawn {

@@ -30,7 +30,7 @@ transition_timeout: 2s
 on_error: {rule: accept}
 data: {amount: number}
 rules:
-  - {name: small, action: [pay, ship], require: data.amount <= 100}
+  - {name: small, description: Amounts are small. Ask sales., action: [pay, ship], require: data.amount <= 100}
   - {name: soon, action: pay, expect: [ship], within: 2s}
 `)); err != nil {
 		t.Fatal(err)
@@ -47,6 +47,11 @@ rules:
 	for _, want := range []string{"987654 <= 100 is false", "overdue by rule soon", "small could not be checked", "order: timeout in paid", "soon is withdrawn", "paid is withdrawn"} {
 		if len(events) != 6 || !slices.ContainsFunc(events, func(e receivedEvent) bool { return strings.Contains(e.Data.Title+e.Data.Text, want) }) {
 			t.Fatalf("want %q among six messages, got %+v", want, events)
+		}
+	}
+	for _, e := range events {
+		if want := map[string]string{"small": "Amounts are small"}[e.Data.Rule]; e.Data.RuleTitle != want {
+			t.Errorf("want the rule's title %q in %+v", want, e)
 		}
 	}
 	leaders := 0

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/steptext"
+	"github.com/spexio/spex/internal/text/termtext"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
 )
@@ -142,6 +143,9 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 	}
 	if m.Kind == digest.NotChecked && m.Deviation != "" {
 		a.Labels["line"] = m.Deviation
+	}
+	if m.RuleTitle != "" {
+		a.Annotations["summary"] = describedTitle(m, termtext.Visible)
 	}
 	if m.Diagnosis != "" {
 		a.Annotations["description"] += "\n" + steptext.Prose(m.Diagnosis)

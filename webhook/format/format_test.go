@@ -183,12 +183,16 @@ func TestNamesWithMarkupAreCode(t *testing.T) {
 			t.Namespace, t.Spec, t.Explanation, t.Message.Seen.LastInstance = name, name, "Not "+name+".", name
 			t.Transition.From, t.Transition.Action, t.Transition.To = name, name, name
 		}))
-		encode(t, Slack, m, &s)
-		before, rest, _ := strings.Cut(s.Text, "<")
-		link, after, _ := strings.Cut(rest, ">")
-		for i, part := range strings.Split(before+after, "`") {
-			if i%2 == 0 && strings.Contains(part, "evil") || strings.ContainsAny(link, "@`()") {
-				t.Fatalf("%q is outside of code: %s", name, s.Text)
+		described := aboutRule(digest.RuleBroken, "Ask "+name)
+		described.Rule = name
+		for _, m := range []*Message{m, described} {
+			encode(t, Slack, m, &s)
+			before, rest, _ := strings.Cut(s.Text, "<")
+			link, after, _ := strings.Cut(rest, ">")
+			for i, part := range strings.Split(before+after, "`") {
+				if i%2 == 0 && strings.Contains(part, "evil") || strings.ContainsAny(link, "@`()") {
+					t.Fatalf("%q is outside of code: %s", name, s.Text)
+				}
 			}
 		}
 	}

@@ -49,6 +49,9 @@ type Message struct {
 	State      string      `json:"state,omitempty"`
 	// Rule is set instead of them if the message is about one rule.
 	Rule string `json:"rule,omitempty"`
+	// RuleTitle is the first sentence of the description of Rule, if there is one. It says what should hold, and Kind what happened.
+	// The formats for people show both in place of Title.
+	RuleTitle string `json:"rule_title,omitempty"`
 	// Conformance is the worst of the steps: "forbidden", "unclear" or "new". Timeouts and lost steps have none.
 	Conformance string `json:"conformance,omitempty"`
 	// Explanation says why a step deviates, why it is lost, or what a rule found for Instance, with the values.
@@ -69,7 +72,7 @@ type Message struct {
 	MoreInstances bool   `json:"more_instances,omitempty"`
 	// Instance is one of them, the last one.
 	Instance string `json:"instance,omitempty"`
-	// Since and Last are event times, for steps that have one.
+	// Since and Last are event times, for steps that have one, or the deadlines that were missed.
 	Since *time.Time `json:"since,omitempty"`
 	Last  *time.Time `json:"last,omitempty"`
 	// Link is the page of the console, and Command shows the same in a terminal.
@@ -143,17 +146,25 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 
 // title says in one line what happens. show writes what comes from programs.
 func title(m *Message, show func(string) string) string {
+	return backPrefix(m) + subject(m, show)
+}
+
+func backPrefix(m *Message) string {
 	if m.Back {
-		return "Back after it was fixed: " + subject(m, show)
+		return "Back after it was fixed: "
 	}
-	return subject(m, show)
+	return ""
+}
+
+func specName(m *Message, show func(string) string) string {
+	if m.Namespace != "" && m.Namespace != "default" {
+		return show(m.Namespace) + "/" + show(m.Spec)
+	}
+	return show(m.Spec)
 }
 
 func subject(m *Message, show func(string) string) string {
-	spec := show(m.Spec)
-	if m.Namespace != "" && m.Namespace != "default" {
-		spec = show(m.Namespace) + "/" + spec
-	}
+	spec := specName(m, show)
 	if words, ok := findingTitles[m.Kind]; ok {
 		return words.title(m, spec, show)
 	}

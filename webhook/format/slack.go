@@ -16,6 +16,10 @@ func slackText(m *Message) string {
 	if !m.stored.IsZero() { // About has made the message, so its names can be told from the words around them
 		head, body = title(m, inert), text(m, inert)
 	}
+	if m.RuleTitle != "" {
+		head = describedTitle(m, inert)
+		body += ruleNote(m, inert)
+	}
 	lines := []string{"*" + escape(strings.ReplaceAll(head, "*", "∗")) + "*", escape(body)}
 	for line := range strings.Lines(steptext.Prose(m.Diagnosis)) {
 		lines = append(lines, escape(inert(strings.TrimSuffix(line, "\n"))))

@@ -69,3 +69,8 @@ func (c Decisions) StateOf(r *spexv1.Report, now time.Time) (state string, decid
 func (c Decisions) NamesRelease(r *spexv1.Report) bool {
 	return c.Catalog.Decision(r.GetNamespace(), r.GetSpec(), r.GetDeviationId()).GetRelease() != ""
 }
+
+// RuleTitle returns the title that the list gives a rule of a version, or "" if the rule has no description.
+func (c Decisions) RuleTitle(key fsm.SpecKey, rule string) string {
+	return c.spec(key.Namespace, key.Name).RuleTitle(rule, key.Version)
+}

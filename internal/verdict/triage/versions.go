@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -36,6 +37,11 @@ func (s Spec) descriptionOf(d *spexv1.DeviationInfo) string {
 		}
 	}
 	return ""
+}
+
+// RuleTitle returns the title that the list gives a rule which was last violated in a version, or "".
+func (s Spec) RuleTitle(rule string, version uint64) string {
+	return wording.Title(s.descriptionOf(&spexv1.DeviationInfo{Rule: rule, SpecVersion: version}))
 }
 
 // rule returns the rule with a name, or nil.
