@@ -59,6 +59,7 @@ func (m *Message) allWithdrawn() bool { return m.Withdrawn > 0 && m.Withdrawn ==
 func (m *Message) SetRemaining(n uint64) {
 	m.Remaining = n
 	m.Title = title(m, termtext.Visible)
+	m.Link, m.Command = link(m), command(m)
 }
 
 // partlyWithdrawn must not read as if all were well.

@@ -197,3 +197,20 @@ func TestNamesWithMarkupAreCode(t *testing.T) {
 		}
 	}
 }
+
+func TestALinkLeadsToThePageOfItsDeviation(t *testing.T) {
+	for _, kind := range append(digest.Kinds(), digest.Withdrawn) {
+		for namespace, query := range map[string]string{"default": "", "a&b": "?ns=a%26b"} {
+			m := sender.About(topic(func(t *statev1.Topic) { t.Kind, t.Namespace, t.Message.Seen.DeviationId = kind, namespace, "abc" }))
+			if kind == digest.Withdrawn {
+				if want := "https://spex.test/#/instances/order-17" + query; m.Link != want {
+					t.Errorf("without a finding that stands: %s, want %s", m.Link, want)
+				}
+				m.SetRemaining(1)
+			}
+			if want := "https://spex.test/#/deviations/abc" + query; m.Link != want {
+				t.Errorf("%s: %s, want %s", kind, m.Link, want)
+			}
+		}
+	}
+}

@@ -81,6 +81,8 @@ type Message struct {
 
 	// stored is when the first step was stored.
 	stored time.Time
+	// console is Sender.Console.
+	console string
 }
 
 // Transition is a step in a message.
@@ -139,7 +141,8 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 	if t.GetKind() == digest.NotChecked {
 		out.Rule, out.Explanation = "", t.GetExplanation()
 	}
-	out.Link, out.Command = s.link(out), command(out)
+	out.console = s.Console
+	out.Link, out.Command = link(out), command(out)
 	out.Title, out.Text = title(out, termtext.Visible), text(out, termtext.Visible)
 	return out
 }
@@ -237,11 +240,13 @@ func text(m *Message, show func(string) string) string {
 }
 
 // listed reports whether the list of deviations has what a message is about.
-func (m *Message) listed() bool { return m.Deviation != "" && m.Kind != digest.Withdrawn }
+func (m *Message) listed() bool {
+	return m.Deviation != "" && (m.Kind != digest.Withdrawn || m.Remaining > 0)
+}
 
 // link returns the page of the console about a message.
-func (s *Sender) link(m *Message) string {
-	if s.Console == "" {
+func link(m *Message) string {
+	if m.console == "" {
 		return ""
 	}
 	var path []string
@@ -255,9 +260,9 @@ func (s *Sender) link(m *Message) string {
 		set("ns", m.Namespace)
 	}
 	switch {
-	case m.Kind == digest.NotChecked: // the first page has these lines
 	case m.listed():
 		path = []string{"deviations", m.Deviation}
+	case m.Kind == digest.NotChecked: // several lines share the message, and the first page has them all
 	case m.Kind == digest.Lost && m.Namespace != "", m.Kind == digest.Withdrawn && m.Transition != nil:
 		path = []string{"instances", m.Instance}
 	case m.Spec == "":
@@ -279,7 +284,7 @@ func (s *Sender) link(m *Message) string {
 	for i, part := range path {
 		path[i] = url.PathEscape(part)
 	}
-	link := strings.TrimSuffix(s.Console, "/") + "/#/" + strings.Join(path, "/")
+	link := strings.TrimSuffix(m.console, "/") + "/#/" + strings.Join(path, "/")
 	if len(query) > 0 {
 		link += "?" + query.Encode()
 	}
