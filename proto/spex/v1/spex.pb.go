@@ -6587,10 +6587,11 @@ func (x *Settling) GetOnlyTime() bool {
 
 // Occurrence is a step that deviated.
 type Occurrence struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Instance  string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
-	Seq       uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	Time      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Instance string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	Seq      uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Time     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	// When the step happened according to its program, or the deadline that was missed.
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,230,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// What was found at this step, unless the deviation is of the kind "step".
 	Explanation string `protobuf:"bytes,900,opt,name=explanation,proto3" json:"explanation,omitempty"`
@@ -7530,6 +7531,8 @@ type DeviationInfo struct {
 	// When the first and the last occurrence happened according to their programs. first_time and
 	// last_time are when the cluster stored them, which is later after an outage or an import.
 	// Unset if the program gave no time, or if a release before this field stored the step.
+	// For a timeout or an overdue rule they are deadlines. Unless the kind is "step", first_time may be that
+	// of another occurrence, which was stored earlier.
 	FirstEventTime *timestamppb.Timestamp `protobuf:"bytes,213,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
 	LastEventTime  *timestamppb.Timestamp `protobuf:"bytes,214,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
 	// The worst conformance of its steps and their consequences: "new", "unclear" or "forbidden".
