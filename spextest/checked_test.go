@@ -49,7 +49,7 @@ func TestChecked(t *testing.T) {
 	}{
 		{"a part", "the specification allows all that the tests did, 2 transitions\n  the tests have shown 1 of 2 transitions of the specification; missing:\n    shipped --[lose]-> lost\n", "ship", [][2]string{{"ship", "shipped"}}, 0},
 		{"all", "the specification allows all that the tests did, 3 transitions\n", "lose", [][2]string{{"ship", "shipped"}, {"lose", "lost"}}, 0},
-		{"forbidden", "DEVIATION: new --[lose]-> lost", "lose", [][2]string{{"lose", "lost"}}, 1},
+		{"forbidden", "DEVIATION: forbidden: new --[lose]-> lost", "lose", [][2]string{{"lose", "lost"}}, 1},
 		{"a wrong state with the same future", `to "lost", not to "found"`, "-> lost", [][2]string{{"ship", "shipped"}, {"lose", "found"}}, 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -82,7 +82,7 @@ func TestForbiddenStepThatOnErrorAcceptsIsPrinted(t *testing.T) {
 	}
 	var out bytes.Buffer
 	code := Run(&parcel{t: t, list: [][2]string{{"lose", "lost"}}}, Specs(file), Output(&out), func(c *config) { c.partial = func() string { return "" } })
-	if code != 1 || strings.Count(out.String(), "DEVIATION: new --[lose]-> lost") != 1 {
+	if code != 1 || strings.Count(out.String(), "DEVIATION: forbidden: new --[lose]-> lost") != 1 {
 		t.Errorf("status %d:\n%s", code, &out)
 	}
 }

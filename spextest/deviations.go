@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
@@ -36,7 +37,8 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		if t := d.GetTransition(); d.GetKind() == triage.Step {
 			c.told[specStep{d.GetSpec(), model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}}] = true
 		}
-		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), d.GetTitle(), d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
+		title := termtext.Visible(triage.Caption(d))
+		fmt.Fprintf(c.output, "spextest: %s: DEVIATION: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), title, d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
 	}
 	for _, b := range resp.GetBlindSpots() {
 		fails := reasons.HasBlindSpot(b)

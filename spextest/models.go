@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
@@ -233,7 +235,8 @@ func (c *config) judge(s seen, transitions []model.Transition) (verdict, error) 
 		}
 		fails = fails || forbidden
 		if forbidden && !c.told[specStep{s.spec.Name, t}] {
-			fmt.Fprintf(&text, "spextest: %s: DEVIATION: %s\n  %s\n", s.spec.Name, t, why)
+			title := termtext.Visible(triage.StepCaption(client.ConformanceForbidden, t))
+			fmt.Fprintf(&text, "spextest: %s: DEVIATION: %s\n  %s\n", s.spec.Name, title, why)
 		}
 	}
 	if fails {

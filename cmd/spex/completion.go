@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
-	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -175,7 +174,8 @@ func completeDeviationIDs(ctx context.Context, c *client.Client, _ []string, wor
 	resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, Limit: maxCompletions, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 	for _, d := range resp.GetList() {
 		if strings.HasPrefix(d.GetId(), word) {
-			found = append(found, cobra.CompletionWithDesc(d.GetId(), d.GetState()+": "+steptext.Prose(d.GetTitle())))
+			about := cli.Sprintf("%s: %s", d.GetState(), view.DeviationTitle(d))
+			found = append(found, cobra.CompletionWithDesc(d.GetId(), string(about)))
 		}
 	}
 	return found, err

@@ -59,7 +59,7 @@ func ruleSession(s session) {
 	s.says("instance list", 0, "broken: covered", "unchecked: covered")
 	s.says("deviations --fail-on-deviation --since 1h", 1, `rule "covered" is broken`, "open 3 tab", "111 + 1", "1 deviation open or back", "!No deviations")
 	s.says("deviations -o json", 0, `"reason": "RULE_BROKEN"`, `"count": 3`, `"last_instance": "t"`, `"name": "covered"`)
-	s.says("watch --from oldest --kind rule_broken,rule_unchecked --limit 2", 0, "rule_unchecked tab u#2", "rule_broken tab t#3 covered at book", "amount=60")
+	s.says("watch --from oldest --kind rule_broken,rule_unchecked --limit 2", 0, "rule_unchecked tab u#2", `rule_broken tab t#3 rule "covered" is broken`, "amount=60")
 	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`, `"deviation_id":"7661f72f60"`)
 	s.says("deviations --fail-on-deviation --since 2026-02-04", 1, "no step came in this time", "!is broken")
 	s.says("deviations mark known 7661f72f60 --owner desk --note 'ticket 7' --until 2027-01-01", 0, "is known")
@@ -124,7 +124,7 @@ func logEndSession(s session) {
 	s.write("log.xes", first+event("settle", "02")+rest)
 	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 0, "settled-soon 0 0 0")
 	s.says("deviations --fail-on-deviation", 0, "!settled-soon")
-	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, "settled-soon, due 2015-03-03", "settled-soon was met in time")
+	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, `rule "settled-soon" is overdue, due 2015-03-03`, `takes back rule "settled-soon" is overdue`)
 }
 
 func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {

@@ -54,5 +54,5 @@ func TestCommandsShowWhatRowsTell(t *testing.T) {
 	s.says("instance get p1 -o json", 0, `"links": [ "order-1", "order-2" ]`, `"existing_rows": true`)
 	s.says("deviations --fail-on-deviation", 1, `existing rows break rule "covered"`, "60 + 60 <= 100", `rule "covered" is broken`, "120 + 60 <= 100",
 		"1 step dropped as perhaps repeated", "REPLICA IDENTITY FULL")
-	s.says("watch --from oldest --kind rule_broken --limit 1", 0, "covered at existing rows for refund")
+	s.says("watch --from oldest --kind rule_broken --limit 1", 0, `existing rows break rule "covered"`)
 }

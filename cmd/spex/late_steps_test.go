@@ -58,7 +58,7 @@ func TestCommandsShowLateSteps(t *testing.T) {
 		t.Error("the history is in the order of arrival")
 	}
 	s.says("instance get correct --history 1 -o json", 0, `"place": 2, "late": true`)
-	s.says("watch --from oldest --kind deviation,rule_broken,withdrawn --limit 4", 0, "takes back unpaid --[refund]-> unpaid", "takes back broken covered at refund",
+	s.says("watch --from oldest --kind deviation,rule_broken,withdrawn --limit 4", 0, "takes back unpaid --[refund]-> unpaid", `takes back rule "covered" is broken`,
 		`The deviation of step 2 "refund" of "correct" is withdrawn`, `breaks rule "covered" is withdrawn`)
 	s.says("watch --from oldest --kind deviation --limit 1 -o json", 0, `"revisable":true`)
 	s.says("watch --from oldest --kind withdrawn --limit 2 -o json", 0, `"revised":true`, `!"deviation_id":""`, `!"conformance":"forbidden"`)

@@ -226,13 +226,13 @@ rules:
 `)
 	s.write("log.csv", logText("case,status,time,amount,limit|fine,review,@1,,9|fine,approved,@2,,|fine,funded,@5,9,|much,review,@1,,9|much,approved,@2,,|much,funded,@3,10,"+
 		"|late,review,@1,,|late,approved,@2,,|idle,draft,@1,,|vague,review,@1,,9|vague,approved,@2,,|vague,funded,@3,n/a,|open,review,@20,,"))
-	s.says("log check log.csv loan.yaml", 1, "2 of 6 cases conform", "rule within-limit: broken 1 1 much, line 7", "10 <= 9 is false", "rule funded-soon: overdue 1 1 late, line 9",
-		"timeout in draft 1 1 idle, line 10", "NOT CHECKED COUNT CASES EXAMPLE rule within-limit: unchecked 1 1 vague, line 13", "2 conforming, 3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
-	s.says("log check log.csv loan.yaml --until 2015-03-03", 1, "timeout in review 1 1 open, line 14")
+	s.says("log check log.csv loan.yaml", 1, "2 of 6 cases conform", `rule "within-limit" is broken 1 1 much, line 7`, "10 <= 9 is false", `rule "funded-soon" is overdue 1 1 late, line 9`,
+		`timeout in state "draft" 1 1 idle, line 10`, "NOT CHECKED COUNT CASES EXAMPLE rule within-limit: unchecked 1 1 vague, line 13", "2 conforming, 3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
+	s.says("log check log.csv loan.yaml --until 2015-03-03", 1, `timeout in state "review" 1 1 open, line 14`)
 	s.says("log check log.csv loan.yaml --where case=vague", 0, "0 of 1 case conforms", "1 not fully checked")
-	s.says("log check log.csv loan.yaml --where case=idle --until 2015-03-03", 1, "timeout in draft")
+	s.says("log check log.csv loan.yaml --where case=idle --until 2015-03-03", 1, `timeout in state "draft"`)
 	s.write("loan.yaml", "name: loan\n"+loanSpecs[""]+"timeouts: {draft: 5h}\non_error: {transition_timeout: accept}\n")
-	s.says("log check log.csv loan.yaml", 0, "timeout in draft")
+	s.says("log check log.csv loan.yaml", 0, `timeout in state "draft"`)
 }
 
 func TestLogCheckSaysWhatItCouldNotCheck(t *testing.T) {

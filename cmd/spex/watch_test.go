@@ -103,9 +103,10 @@ func runWatch(ctx context.Context, addr string, args ...string) (status int, std
 func TestWatchForPeople(t *testing.T) {
 	_, addr := startFakeWatch(t, watchedReports()...)
 	status, out, errs := runWatch(context.Background(), addr, "--limit", "3")
-	want := `2026-01-02 03:04:05Z  2/7  deviation    orders  o-1#3  new --[skip]-> paid  forbidden
+	want := `2026-01-02 03:04:05Z  2/7  deviation    orders  o-1#3  forbidden: new --[skip]-> paid
     Why.
-2026-01-02 03:04:05Z  1/3  timeout      orders  o-2#1  still in new, due 2026-01-02 03:04:05Z
+2026-01-02 03:04:05Z  1/3  timeout      orders  o-2#1
+    timeout in state "new", due 2026-01-02 03:04:05Z
 2026-01-02 03:04:05Z  1/10  model_mode   orders  version 1 is sealed, revision 2
 `
 	if status != cli.ExitOK || out != want {
@@ -255,9 +256,9 @@ func TestWatchShowsAStepOnce(t *testing.T) {
 	next.Id, next.Seq = next.GetId()+1, next.GetSeq()+1
 	_, addr := startFakeWatch(t, &spexv1.WatchResponse{Cursor: "begun"}, &spexv1.WatchResponse{Cursor: "c", Reports: []*spexv1.Report{run, judged, next}})
 	status, out, _ := runWatch(context.Background(), addr, "--limit", "2")
-	want := `2026-01-02 03:04:05Z  2/7  run_violation  orders  o-1#3  new --[skip]-> paid  forbidden
+	want := `2026-01-02 03:04:05Z  2/7  run_violation  orders  o-1#3  forbidden: new --[skip]-> paid
     Specification "orders" does not allow "skip".
-2026-01-02 03:04:05Z  2/9  deviation    orders  o-1#4  new --[skip]-> paid  forbidden
+2026-01-02 03:04:05Z  2/9  deviation    orders  o-1#4  forbidden: new --[skip]-> paid
     Why.
 `
 	if status != cli.ExitOK || out != want {

@@ -49,6 +49,8 @@ type Finding struct {
 	// Rule is empty for transitions and timeouts.
 	Rule   string
 	Reason string
+	// RuleTitle is the first sentence of the description of the rule, or empty.
+	RuleTitle string
 	// Origin is the forbidden step that led the case astray, if this one is forbidden only for that.
 	Origin *model.Transition
 	// Tied is set if another order of events with equal times avoids the finding, and gives the case fewer.
@@ -267,6 +269,7 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 		}
 		f := at
 		f.Kind, f.Rule, f.Reason = kindsOfReports[found.GetKind()], found.GetRule(), found.GetExplanation()
+		f.RuleTitle = found.GetRuleTitle()
 		f.Existing = found.GetExistingRows()
 		res.Findings = append(res.Findings, f)
 	}

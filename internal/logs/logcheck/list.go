@@ -1,6 +1,7 @@
 package logcheck
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -18,6 +19,22 @@ func (s *Summary) ID(g *Group) string {
 		return ""
 	}
 	return triage.ID(s.keyOf(&g.Example))
+}
+
+// Caption returns the title of a group for people.
+func (s *Summary) Caption(g *Group) string {
+	f := &g.Example
+	switch f.Kind {
+	case Unchecked:
+		return "rule " + f.Rule + ": unchecked"
+	case Rivalled:
+		return "depends on a guessed column"
+	case Refused:
+		return "not checked: " + cmp.Or(f.Step.Action, f.Step.To, "the beginning")
+	}
+	d := triage.Part(s.keyOf(f))
+	d.Conformance, d.RuleTitle = conformance.Forbidden, f.RuleTitle
+	return triage.Caption(d)
 }
 
 func (s *Summary) keyOf(f *Finding) ledger.Key {

@@ -33,6 +33,8 @@ var kindsOfReports = map[typesv1.ReportKind]string{rules.Broken: Broken, rules.O
 type Finding struct {
 	Line                    int
 	Kind, Rule, Explanation string
+	// RuleTitle is the first sentence of the description of the rule, or empty.
+	RuleTitle string
 }
 
 // Result is what became of a run.
@@ -179,7 +181,7 @@ func findingsOf(c *fsm.Checked, line int) (found []Finding) {
 	}
 	for _, f := range c.Findings.List() {
 		if !f.GetWithdrawn() {
-			found = append(found, Finding{Line: line, Kind: kindsOfReports[f.GetKind()], Rule: f.GetRule(), Explanation: f.GetExplanation()})
+			found = append(found, Finding{Line: line, Kind: kindsOfReports[f.GetKind()], Rule: f.GetRule(), Explanation: f.GetExplanation(), RuleTitle: f.GetRuleTitle()})
 		}
 	}
 	return found

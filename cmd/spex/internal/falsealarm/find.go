@@ -69,7 +69,8 @@ func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 // hasTitle reports whether a text is the title of a deviation, as JSON has it or as people read it.
 func hasTitle(d *spexv1.DeviationInfo, text string) bool {
 	title := d.GetTitle()
-	return text == title || text == steptext.Prose(title) || steptext.Notation(text) == title
+	spellings := []string{title, steptext.Prose(title), triage.Caption(d)}
+	return slices.Contains(spellings, text) || steptext.Notation(text) == title
 }
 
 // maxSearched bounds the files and directories that a Search looks at.

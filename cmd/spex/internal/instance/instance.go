@@ -196,6 +196,11 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 	var l cli.Pairs
 	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, r.showStep()))
 	l.Add("  spec", fmt.Sprintf("%s version %d", r.Spec, r.SpecVersion))
+	for _, f := range r.Findings {
+		if title := f.Headline(); title != "" {
+			l.Add("  rule", title)
+		}
+	}
 	if r.Explanation != "" {
 		l.Add("  why", r.Explanation)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -199,12 +200,17 @@ func expectationToJSON(e *spexv1.Expectation) expectationJSON {
 
 // notes returns what a history shows below a step.
 func (s stepJSON) notes() []string {
-	notes := []string{view.ShowData(s.Data), s.Explanation}
+	notes := []string{view.ShowData(s.Data)}
+	var deadlines []string
 	for _, f := range s.Findings {
-		if !f.Deadline.Time().IsZero() { // the explanation of the step has the others
-			notes = append(notes, f.Explanation)
+		if f.Deadline.Time().IsZero() { // the explanation of the step explains the finding
+			notes = append(notes, f.Headline())
+		} else {
+			deadlines = append(deadlines, f.Headline(), f.Explanation)
 		}
 	}
+	notes = append(notes, s.Explanation)
+	notes = append(notes, deadlines...)
 	if note := s.timeoutNote(); note != "" {
 		notes = append(notes, note)
 	}
@@ -217,7 +223,7 @@ func (s stepJSON) timeoutNote() string {
 	if !s.TimedOut || slices.ContainsFunc(s.Findings, isTimeout) {
 		return ""
 	}
-	return "timed out in " + s.State + ": the next step did not come in time"
+	return triage.TimeoutCaption(s.State) + ": the next step did not come in time"
 }
 
 // conformanceCell returns the conformance of the instance. That is about its steps, so the cell adds what is wrong besides them.

@@ -168,12 +168,12 @@ func (r stepResultJSON) showStep() string {
 		return "adopted in " + r.State
 	case r.Kind == kindSetAside:
 		return "set aside: a late step has shown that it did not happen"
-	case r.Kind == "reported":
-		return view.ShowTransition(r.FromState, r.Action, r.State)
+	case r.Kind == "resynced":
+		return fmt.Sprintf("%s -> %s %s", r.FromState, r.State, showAction(r.Action, r.Kind))
 	case r.Kind == "inferred" && r.Action != spec.Unknown:
 		return view.ShowTransition(r.FromState, r.Action, r.State) + " (action inferred)"
 	}
-	return fmt.Sprintf("%s -> %s %s", r.FromState, r.State, showAction(r.Action, r.Kind))
+	return view.ShowTransition(r.FromState, r.Action, r.State)
 }
 
 // noStepMeanings says for each effect without a step what happened.

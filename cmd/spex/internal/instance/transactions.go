@@ -91,6 +91,7 @@ func transactionNotes(steps []stepJSON) (notes []string) {
 			add(why)
 		}
 		for _, f := range s.Findings {
+			add(f.Headline())
 			add(f.Explanation)
 		}
 		add(s.timeoutNote())

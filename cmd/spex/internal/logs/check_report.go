@@ -1,7 +1,6 @@
 package logs
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/triage"
-	"github.com/spexio/spex/spec"
 )
 
 // LogCheckJSON is the result of checking an event log.
@@ -67,6 +65,10 @@ type findingGroupJSON struct {
 	Line           int                 `json:"line"`             // its line
 	Time           view.JSONTime       `json:"time"`             // its time; null if the log has none
 	Reason         string              `json:"reason"`           // what is wrong with it
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
+
+	caption string
 }
 
 func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) LogCheckJSON {
@@ -103,6 +105,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 		return findingGroupJSON{
 			ID: s.ID(g), Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
 			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
+			RuleTitle: f.RuleTitle, caption: s.Caption(g),
 		}
 	})
 	return out
@@ -201,7 +204,7 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 			hidden += g.Count + g.Consequences
 			continue
 		}
-		t.Row(cli.Cell{Text: g.title(), Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
+		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
 		t.Note(g.Reason)
 		if g.Consequences > 0 {
 			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))
@@ -215,26 +218,4 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 		t.Write(w, p)
 	}
 	return hidden
-}
-
-// title names a kind of finding.
-func (g *findingGroupJSON) title() string {
-	t := g.Transition
-	switch kind := logcheck.Kind(g.Finding); {
-	case g.Rule != "":
-		return fmt.Sprintf("rule %s: %s", g.Rule, strings.TrimPrefix(g.Finding, "rule_"))
-	case kind == logcheck.Timeout:
-		return "timeout in " + t.To
-	case kind == logcheck.Rivalled:
-		return "depends on a guessed column"
-	case kind == logcheck.Refused:
-		return strings.TrimSpace("not checked: " + cmp.Or(t.Action, t.To, "the beginning"))
-	case t.Action == spec.Initialisation:
-		return "begins in " + t.To
-	case t.Action == spec.Missed:
-		return fmt.Sprintf("in %s, but the old state is %s", t.From, t.To)
-	case t.Action == spec.Unknown:
-		return fmt.Sprintf("%s -> %s", t.From, t.To)
-	}
-	return fmt.Sprintf("%s --[%s]-> %s", t.From, t.Action, t.To)
 }

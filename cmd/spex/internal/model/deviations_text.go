@@ -20,6 +20,10 @@ import (
 // result of changesOf.
 func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse, diagnosis *spexv1.DiagnoseResponse, changes map[*spexv1.Occurrence]string) {
 	cli.Printf(w, "%s  %s  %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
+	rules := versionsOfRule(d, resp)
+	if rest := afterTitle(d.GetRuleTitle(), rules); rest != "" {
+		cli.Printf(w, "  %s\n", rest)
+	}
 	for _, note := range append(view.DeviationNotes(d, resp), view.ShowTriage(d)) {
 		if note != "" {
 			cli.Printf(w, "  %s\n", note)
@@ -30,15 +34,22 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 		cli.Printf(w, "; for each %s since %s: %s", spec.FormatDuration(periods.GetLength().AsDuration()), cli.ShowSecond(periods.GetStart().AsTime()), sparkline(d.GetCourse()))
 	}
 	cli.Println(w, "")
+	details := map[*spexv1.Occurrence]string{}
+	for _, o := range d.GetOccurrences() {
+		details[o] = changes[o]
+		if details[o] == "" && len(d.GetOccurrences()) > 1 { // the explanation has the values of a single instance
+			details[o] = valuesOf(o, rules)
+		}
+	}
 	if diagnosis == nil {
-		drawInstances(w, p, d.GetOccurrences(), changes, d.GetSpec(), d.GetWhere())
+		drawInstances(w, p, d.GetOccurrences(), details, d.GetSpec(), d.GetWhere())
 		return
 	}
 	cli.Printf(w, "\n%s\n", diagnosis.GetAffected().GetText())
 	for _, line := range diagnosis.GetLines() {
 		cli.Printf(w, "  %s\n", line)
 	}
-	drawInstances(w, p, d.GetOccurrences(), changes, "", "")
+	drawInstances(w, p, d.GetOccurrences(), details, "", "")
 	if shown := uint64(len(d.GetOccurrences())); shown > 0 && shown < diagnosis.GetAffected().GetInstances() {
 		cli.Println(w, "These are only examples.")
 	}
@@ -66,7 +77,7 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
 }
 
 // drawInstances writes the newest instances, and the command that lists all. specName and where may be empty.
-func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, changes map[*spexv1.Occurrence]string, specName, where string) {
+func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, details map[*spexv1.Occurrence]string, specName, where string) {
 	if len(newest) > 0 {
 		cli.Println(w, "")
 		t := cli.NewTable("INSTANCE", "STEP", "TIME")
@@ -76,7 +87,7 @@ func drawInstances(w io.Writer, p cli.Painter, newest []*spexv1.Occurrence, chan
 				step = "-"
 			}
 			t.Row(o.GetInstance(), step, cli.ShowSecond(view.Happened(view.TimeJSON(o.GetEventTime()), view.TimeJSON(o.GetTime()))))
-			view.AddNotes(t, changes[o])
+			view.AddNotes(t, details[o])
 		}
 		t.Write(w, p)
 	}

@@ -60,16 +60,17 @@ type modelImportJSON struct {
 
 // deviationJSON is one element of the answer of deviations.
 type deviationJSON struct {
-	ID             string                `json:"id"`          // stays the same in every version, namespace and cluster; empty for a rule that is only unchecked
-	Kind           string                `json:"kind"`        // `step`, `rule_broken`, `rule_overdue`, `timeout`, `lost`, `unlisted`, or `rule_unchecked`, which is no deviation
-	Title          string                `json:"title"`       // what deviates, in a few words
-	State          string                `json:"state"`       // `open`, `known`, `fixed` or `back`
-	Fails          bool                  `json:"fails"`       // it fails --fail-on-deviation
-	Triage         *triageJSON           `json:"triage"`      // null without a decision
-	Since          view.JSONTime         `json:"since"`       // when the cluster received the first one, also for a rule
-	Course         []int64               `json:"course"`      // how often it happened in up to 24 equal periods of the time that was asked for, or of the last day; empty if never
-	Where          string                `json:"where"`       // an expression that selects its instances, and for a step more
-	Occurrences    []occurrenceJSON      `json:"occurrences"` // the newest, if an id was given
+	ID             string                `json:"id"`                   // stays the same in every version, namespace and cluster; empty for a rule that is only unchecked
+	Kind           string                `json:"kind"`                 // `step`, `rule_broken`, `rule_overdue`, `timeout`, `lost`, `unlisted`, or `rule_unchecked`, which is no deviation
+	Title          string                `json:"title"`                // what deviates, in a few words
+	RuleTitle      string                `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
+	State          string                `json:"state"`                // `open`, `known`, `fixed` or `back`
+	Fails          bool                  `json:"fails"`                // it fails --fail-on-deviation
+	Triage         *triageJSON           `json:"triage"`               // null without a decision
+	Since          view.JSONTime         `json:"since"`                // when the cluster received the first one, also for a rule
+	Course         []int64               `json:"course"`               // how often it happened in up to 24 equal periods of the time that was asked for, or of the last day; empty if never
+	Where          string                `json:"where"`                // an expression that selects its instances, and for a step more
+	Occurrences    []occurrenceJSON      `json:"occurrences"`          // the newest, if an id was given
 	Spec           string                `json:"spec"`
 	SpecVersion    uint64                `json:"spec_version"`
 	Transition     view.TransitionJSON   `json:"transition"`  // the step that deviated
@@ -101,7 +102,7 @@ type deviationJSON struct {
 
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 	return deviationJSON{
-		ID: d.GetId(), Kind: d.GetKind(), Title: d.GetTitle(), State: d.GetState(), Fails: d.GetFails(), Triage: triageToJSON(d.GetTriage()),
+		ID: d.GetId(), Kind: d.GetKind(), Title: d.GetTitle(), RuleTitle: d.GetRuleTitle(), State: d.GetState(), Fails: d.GetFails(), Triage: triageToJSON(d.GetTriage()),
 		Since: view.TimeJSON(d.GetFirstTime()), Course: append([]int64{}, d.GetCourse()...), Where: d.GetWhere(),
 		Occurrences: cli.MapSlice(d.GetOccurrences(), func(o *spexv1.Occurrence) occurrenceJSON {
 			return occurrenceJSON{o.GetInstance(), o.GetSeq(), view.TimeJSON(o.GetTime()), view.TimeJSON(o.GetEventTime())}

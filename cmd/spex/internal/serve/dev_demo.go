@@ -9,8 +9,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -83,7 +83,7 @@ func runDemo(ctx context.Context, a *cli.App, nodes []*server.Server, files *cli
 		select {
 		case <-timer.C:
 		case r := <-overdue:
-			cli.Printf(a.Stdout, "%s  %s  in %s  overdue\n          %s\n", a.Now().Format("15:04:05"), r.GetInstance(), r.GetState(), r.GetExplanation())
+			cli.Printf(a.Stdout, "%s  %s  in %s  %s\n          %s\n", a.Now().Format("15:04:05"), r.GetInstance(), r.GetState(), triage.FindingCaption(r.GetFinding()), r.GetExplanation())
 		case <-ctx.Done():
 			timer.Stop()
 		}
@@ -119,7 +119,7 @@ func demoFix(ctx context.Context, a *cli.App, c *client.Client, order int) error
 		default:
 			continue
 		}
-		cli.Printf(a.Stdout, "%s  deviation %s  paid --[pay]-> paid  %s\n", a.Now().Format("15:04:05"), d.GetId(), cli.Painted(what))
+		cli.Printf(a.Stdout, "%s  deviation %s  %s  %s\n", a.Now().Format("15:04:05"), d.GetId(), triage.Caption(d), cli.Painted(what))
 	}
 	return nil
 }
@@ -195,8 +195,13 @@ func demoOrder(ctx context.Context, a *cli.App, c *client.Client, steps []*spexv
 }
 
 func showDeviation(a *cli.App, r *spexv1.StepResponse) {
-	cli.Printf(a.Stdout, "%s  %s  seq %d  %s  %s\n", a.Now().Format("15:04:05"), r.GetId(), r.GetSeq(),
-		steptext.Transition(r.GetFromState(), r.GetAction(), r.GetState()), r.GetConformance())
+	title := triage.StepCaption(r.GetConformance(), model.Transition{From: r.GetFromState(), Action: r.GetAction(), To: r.GetState()})
+	for _, f := range r.GetFindings() {
+		if f.GetKind() == client.ReportRuleBroken {
+			title = triage.FindingCaption(f)
+		}
+	}
+	cli.Printf(a.Stdout, "%s  %s  seq %d  %s\n", a.Now().Format("15:04:05"), r.GetId(), r.GetSeq(), title)
 	if text := r.GetExplanation(); text != "" {
 		cli.Printf(a.Stdout, "          %s\n", text)
 	}

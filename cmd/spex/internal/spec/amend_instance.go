@@ -35,6 +35,8 @@ type outcomeJSON struct {
 	Title     string   `json:"title"`     // what deviates, in words
 	State     string   `json:"state"`     // the state that it has afterwards, or would have
 	Remaining []string `json:"remaining"` // its instances that are neither excused nor covered by an earlier mark
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 }
 
 // rightInstance is a run of spec amend --instance. It prepares everything before it changes anything, and each change can be repeated.
@@ -169,7 +171,7 @@ func (r *rightInstance) settle(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		outcome := outcomeJSON{ID: d.GetId(), Title: d.GetTitle(), State: d.GetState(), Remaining: append([]string{}, remaining...)}
+		outcome := outcomeJSON{ID: d.GetId(), Title: d.GetTitle(), RuleTitle: d.GetRuleTitle(), State: d.GetState(), Remaining: append([]string{}, remaining...)}
 		closes := len(remaining) == 0 && (d.GetState() == triage.Open || d.GetState() == triage.Back)
 		if closes {
 			outcome.State = triage.Fixed

@@ -49,7 +49,7 @@ func TestDryRunAndMigrate(t *testing.T) {
 		args, says string
 		status     int
 	}{
-		{"apply - --dry-run --namespace forbidden", "2 steps would become forbidden\n  rule once: 2 steps, such as o-1 step 3\n    Twice.", cli.ExitNo},
+		{"apply - --dry-run --namespace forbidden", "2 steps would become forbidden\n  rule \"once\" is broken: 2 steps, such as o-1 step 3\n    Twice.", cli.ExitNo},
 		{"apply - --dry-run --namespace unchecked", "examined 10 steps of 4 instances\n  the first steps of 2 instances", cli.ExitOK},
 		{"apply - --dry-run --namespace allowed --limit 2", "of 2 instances\n  there may be more", cli.ExitOK},
 		{"apply - --dry-run --namespace overdue -o json", `"overdue": 2`, cli.ExitNo},

@@ -13,6 +13,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/examples"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/junit"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func newSpecTestCommand(a *cli.App) *cobra.Command {
@@ -104,6 +106,8 @@ type runFindingJSON struct {
 	Kind        string `json:"kind"`        // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked`, or `not_checked` for a refused step
 	Rule        string `json:"rule"`        // empty for transitions and timeouts
 	Explanation string `json:"explanation"` // human-readable
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 }
 
 func playFiles(a *cli.App, files []string) (out []testedJSON, err error) {
@@ -169,6 +173,15 @@ func (r runJSON) name() string {
 
 func (f runFindingJSON) String() string { return fmt.Sprintf("line %d: %s", f.Line, f.Explanation) }
 
+func (f runFindingJSON) draw(w io.Writer) {
+	if f.RuleTitle == "" || f.Kind == examples.Unchecked {
+		cli.Printf(w, "      %s\n", f.String())
+		return
+	}
+	title := triage.Caption(&spexv1.DeviationInfo{Kind: f.Kind, RuleTitle: f.RuleTitle})
+	cli.Printf(w, "      line %d: %s\n        %s\n", f.Line, title, f.Explanation)
+}
+
 func drawTested(w io.Writer, p cli.Painter, all []testedJSON) {
 	for i, t := range all {
 		if i > 0 {
@@ -181,7 +194,7 @@ func drawTested(w io.Writer, p cli.Painter, all []testedJSON) {
 				cli.Printf(w, "%s  %s: %s\n", p.Paint(cli.Bad, "FAIL"), r.name(), r.Problem)
 			}
 			for _, f := range r.Findings {
-				cli.Printf(w, "      %s\n", f.String())
+				f.draw(w)
 			}
 			if r.Note != "" {
 				cli.Printf(w, "      %s %s\n", p.Paint(cli.Warn, "note:"), r.Note)

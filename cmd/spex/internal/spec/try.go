@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/node/migration"
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -48,6 +53,8 @@ type stepChangeJSON struct {
 	State      string               `json:"state"`      // the state, if its timeout is the reason
 	Steps      uint64               `json:"steps"`      // how many steps
 	Examples   []changedStepJSON    `json:"examples"`   // up to 3 steps
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 }
 
 // changedStepJSON is a step that would be judged differently.
@@ -66,6 +73,7 @@ func trySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string,
 		resp, err := c.TrySpecification(ctx, s.Proto(), limit)
 		if resp != nil {
 			t := trialToJSON(files[i], s, resp)
+			t.addRuleTitles(ctx, c, s.Proto())
 			out, worse = append(out, t), worse+t.Forbidden+t.Refused+t.Overdue
 		}
 		if err != nil {
@@ -104,6 +112,26 @@ func trialToJSON(file string, s *spec.Specification, r *spexv1.TrySpecificationR
 		t.ModelMode = view.ModeName(r.GetModelMode())
 	}
 	return t
+}
+
+// addRuleTitles takes the titles from the file, and for deviations that would end from the current version.
+func (t *trialJSON) addRuleTitles(ctx context.Context, c *client.Client, file *typesv1.Specification) {
+	current := sync.OnceValue(func() *typesv1.Specification {
+		def, _, _ := c.GetSpecification(ctx, t.Name, t.CurrentVersion) // without it, rules go by their names
+		return def
+	})
+	for i, change := range t.Changes {
+		def := file
+		ends := change.Kind == "allowed" || change.Kind == "not_overdue"
+		if ends && change.Rule != "" {
+			def = current()
+		}
+		for _, r := range def.GetRules() {
+			if r.GetName() == change.Rule {
+				t.Changes[i].RuleTitle = wording.Title(r.GetDescription())
+			}
+		}
+	}
 }
 
 func stepChangeToJSON(c *spexv1.StepChange) stepChangeJSON {
@@ -165,16 +193,25 @@ func (t trialJSON) drawGaps(w io.Writer, limit uint64) {
 	note(t.Truncated, "there are too many reasons to list all, and their counts may be too low")
 }
 
-func (c stepChangeJSON) draw(w io.Writer, tense string) {
+// title names the deviation that would begin or end. A refused step and an unchecked rule are no deviations.
+func (c stepChangeJSON) title() string {
 	switch {
+	case c.Transition != nil && c.Kind == "refused":
+		return c.Transition.Show()
 	case c.Transition != nil:
-		cli.Printf(w, "  %s: ", c.Transition.Show())
-	case c.Rule != "":
-		cli.Printf(w, "  rule %s: ", c.Rule)
-	default:
-		cli.Printf(w, "  timeout in %s: ", c.State)
+		return triage.StepCaption(client.ConformanceForbidden, model.Transition(*c.Transition))
+	case c.Rule == "":
+		return triage.TimeoutCaption(c.State)
+	case c.Kind == "unchecked":
+		return "rule " + c.Rule
+	case c.Kind == "overdue", c.Kind == "not_overdue":
+		return triage.Caption(&spexv1.DeviationInfo{Kind: triage.RuleOverdue, Rule: c.Rule, RuleTitle: c.RuleTitle})
 	}
-	cli.Printf(w, "%s", cli.Plural(c.Steps, "step"))
+	return triage.Caption(&spexv1.DeviationInfo{Kind: triage.RuleBroken, Rule: c.Rule, RuleTitle: c.RuleTitle})
+}
+
+func (c stepChangeJSON) draw(w io.Writer, tense string) {
+	cli.Printf(w, "  %s: %s", c.title(), cli.Plural(c.Steps, "step"))
 	lead := ", such as"
 	for _, e := range c.Examples {
 		cli.Printf(w, "%s %s step %d", lead, e.Instance, e.Seq)

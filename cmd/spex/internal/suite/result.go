@@ -40,6 +40,8 @@ type findingJSON struct {
 	Name      string `json:"name"`      // the same in each run
 	Text      string `json:"text"`      // the details
 	Fails     bool   `json:"fails"`     // whether it fails the run
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 }
 
 // verdict returns the answer "no" if a finding fails the run.
@@ -67,11 +69,12 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 	checked := false
 	for _, s := range all {
 		add := func(kind, spec, name, text string, fails bool) {
-			findings = append(findings, findingJSON{kind, s.namespace, spec, name, text, fails})
+			findings = append(findings, findingJSON{Kind: kind, Namespace: s.namespace, Spec: spec, Name: name, Text: text, Fails: fails})
 		}
 		for _, d := range s.list.GetList() {
 			text := fmt.Sprintf("%s (%d in all, last by %q)", cmp.Or(d.GetExplanation(), d.GetTitle()), d.GetCount(), d.GetLastInstance())
 			add(kindDeviation, d.GetSpec(), d.GetTitle(), text, reasons.HasDeviation(d))
+			findings[len(findings)-1].RuleTitle = d.GetRuleTitle()
 		}
 		for _, b := range s.list.GetBlindSpots() {
 			name := strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason()))
@@ -97,7 +100,7 @@ func (o *Options) openDeadlines(s standing) (findings []findingJSON) {
 			shown += fmt.Sprintf(" and %d more", len(ids)-shownInstances)
 		}
 		text := fmt.Sprintf("%s: %s is open for %s", key.spec, key.name, shown)
-		findings = append(findings, findingJSON{kindOpen, s.namespace, key.spec, key.name, text, o.expireDeadlines && o.gates.Deviation})
+		findings = append(findings, findingJSON{Kind: kindOpen, Namespace: s.namespace, Spec: key.spec, Name: key.name, Text: text, Fails: o.expireDeadlines && o.gates.Deviation})
 	}
 	slices.SortFunc(findings, func(a, b findingJSON) int { return cmp.Compare(a.Text, b.Text) })
 	return findings

@@ -45,13 +45,8 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 	cli.Println(w, Headline(resp))
 }
 
-// DeviationTitle says what deviates, and for a step how badly.
-func DeviationTitle(d *spexv1.DeviationInfo) string {
-	if t := d.GetTransition(); d.GetKind() == triage.Step {
-		return d.GetConformance() + ": " + ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())
-	}
-	return d.GetTitle()
-}
+// DeviationTitle returns the title of a deviation for people.
+func DeviationTitle(d *spexv1.DeviationInfo) string { return triage.Caption(d) }
 
 func showLast(d *spexv1.DeviationInfo) string {
 	if d.GetLastTime() == nil {
@@ -62,7 +57,11 @@ func showLast(d *spexv1.DeviationInfo) string {
 
 // DeviationNotes returns why a deviation is listed, and who had it. Some may be empty.
 func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse) []string {
-	notes := []string{ruleDescription(d, resp), d.GetExplanation()}
+	var notes []string
+	if d.GetRuleTitle() == "" { // a server of an earlier release sends none
+		notes = append(notes, ruleDescription(d, resp))
+	}
+	notes = append(notes, d.GetExplanation())
 	if d.GetRunViolation().GetWhileLearning() {
 		notes = append(notes, "the model was learning, and has learned the step")
 	}

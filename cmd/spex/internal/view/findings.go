@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/triage"
 )
 
 // RuleFindingJSON is what a rule, or the timeout of a state, found at a step.
@@ -27,6 +28,11 @@ type RuleFindingJSON struct {
 
 	FailedKeys     [][]string `json:"failed_keys,omitempty"`      // only for a broken rule with `for_every`: up to 20 keys that fail; `values` belongs to the first
 	MoreFailedKeys uint32     `json:"more_failed_keys,omitempty"` // only if more keys fail: their number
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
+
+	// caption is the title of its deviation, or empty if it is none.
+	caption string
 }
 
 // RuleFindingToJSON converts a finding.
@@ -34,7 +40,7 @@ func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
 	out := RuleFindingJSON{
 		Kind: KindName(f.GetKind()), Rule: f.GetRule(), Seq: f.GetSeq(), Action: f.GetAction(), Key: ListJSON(f.GetKey()), Values: ListJSON(f.GetValues()),
 		Deadline: TimeJSON(f.GetDeadline()), Withdrawn: f.GetWithdrawn(), Explanation: f.GetExplanation(), ExistingRows: f.GetExistingRows(),
-		Revised: f.GetRevised(), MoreFailedKeys: f.GetMoreFailedKeys(),
+		Revised: f.GetRevised(), MoreFailedKeys: f.GetMoreFailedKeys(), RuleTitle: f.GetRuleTitle(), caption: triage.FindingCaption(f),
 	}
 	for _, key := range f.GetFailedKeys() {
 		out.FailedKeys = append(out.FailedKeys, key.GetValues())
@@ -76,24 +82,30 @@ func AddNotes(t *cli.Table, texts ...string) {
 	}
 }
 
+// Headline returns the title to show above the explanation. It is empty unless the finding stands and its rule has a description:
+// any other title would only repeat the explanation.
+func (f RuleFindingJSON) Headline() string {
+	if f.RuleTitle == "" || f.Withdrawn {
+		return ""
+	}
+	return f.caption
+}
+
 // Describe returns the end of the line of a watch, and its style.
 func (f RuleFindingJSON) Describe() (string, cli.Style) {
 	if f.ExistingRows {
 		f.Action = "existing rows for " + f.Action
 	}
+	unchecked := f.Kind == KindName(client.ReportRuleUnchecked)
 	switch {
-	case f.Revised && f.Rule == "":
-		return "takes back the timeout in " + strings.Join(f.Key, ""), cli.Good
-	case f.Revised:
-		return "takes back " + strings.TrimPrefix(f.Kind, "rule_") + " " + f.Rule + " at " + f.Action, cli.Good
-	case f.Withdrawn && f.Rule == "":
-		return "left " + strings.Join(f.Key, "") + " in time", cli.Good
-	case f.Withdrawn:
-		return f.Rule + " was met in time", cli.Good
-	case f.Kind == KindName(client.ReportRuleOverdue):
-		return f.Rule + ", due " + cli.ShowSecond(f.Deadline.Time()), cli.Bad
-	case f.Kind == KindName(client.ReportRuleUnchecked):
+	case unchecked && f.Withdrawn:
+		return "takes back unchecked " + f.Rule + " at " + f.Action, cli.Good
+	case unchecked:
 		return f.Rule + " at " + f.Action, cli.Warn
+	case f.Withdrawn:
+		return "takes back " + f.caption, cli.Good
+	case f.Kind == KindName(client.ReportRuleOverdue):
+		return f.caption + ", due " + cli.ShowSecond(f.Deadline.Time()), cli.Bad
 	}
-	return f.Rule + " at " + f.Action, cli.Bad
+	return f.caption, cli.Bad
 }

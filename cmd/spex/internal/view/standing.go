@@ -68,6 +68,8 @@ type worstJSON struct {
 	State string `json:"state"` // `open` or `back`
 	Title string `json:"title"` // what deviates
 	Count uint64 `json:"count"` // how often it has happened
+
+	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
 }
 
 // ReadStanding reads the lists, also after an interrupt. A gate fails if that does.
@@ -148,7 +150,7 @@ func (s Standing) JSON() []StandingJSON {
 	out := []StandingJSON{}
 	for i, resp := range s.lists {
 		out = append(out, StandingJSON{s.specs[i], VerdictToJSON(resp), cli.MapSlice(worst(resp), func(d *spexv1.DeviationInfo) worstJSON {
-			return worstJSON{d.GetId(), d.GetState(), d.GetTitle(), d.GetCount()}
+			return worstJSON{d.GetId(), d.GetState(), d.GetTitle(), d.GetCount(), d.GetRuleTitle()}
 		})})
 	}
 	return out

@@ -28,13 +28,13 @@ func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 			return drill.Deviation{}, false
 		}
 		return drill.Deviation{
-			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.describeStep(steptext.ForPrograms), Why: e.Explanation,
+			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.releasedWhat(), Why: e.Explanation,
 		}, true
 	}
 }
 
-// describeStep returns in one line what an instance did. write formats the transition.
-func (e WatchJSON) describeStep(write func(from, action, to string) string) string {
+// releasedWhat returns what an instance did, in the words that programs know from the JSON of a drill.
+func (e WatchJSON) releasedWhat() string {
 	switch {
 	case e.Kind == view.KindName(typesv1.ReportKind_REPORT_KIND_TIMEOUT):
 		return "still in " + e.State
@@ -43,12 +43,6 @@ func (e WatchJSON) describeStep(write func(from, action, to string) string) stri
 	case e.Kind == view.KindName(client.ReportLostStep):
 		return view.ShowUnapplied(e.Transition.Action, e.Transition.To) + "  lost"
 	}
-	step := write(e.Transition.From, e.Transition.Action, e.Transition.To) + "  " + view.ConformanceCell(e.Conformance).Text
-	switch {
-	case e.Consequence():
-		return fmt.Sprintf("%s as a consequence of #%d", step, e.Origin.Seq)
-	case e.Joint != nil:
-		return step + " together with others"
-	}
-	return step
+	step := steptext.ForPrograms(e.Transition.From, e.Transition.Action, e.Transition.To)
+	return step + "  " + view.ConformanceCell(e.Conformance).Text + e.circumstance()
 }

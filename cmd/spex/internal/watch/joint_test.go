@@ -28,7 +28,7 @@ func TestJointDeviationsAreShown(t *testing.T) {
 	var out strings.Builder
 	drawEvent(&out, cli.Painter{}, e)
 	text := out.String()
-	for _, want := range []string{"0/5", "joint_deviation", "i#3", "1x --[c]-> 3", "forbidden together", "not together with 1 --[c]-> 3"} {
+	for _, want := range []string{"0/5", "joint_deviation", "i#3", "forbidden: 1x --[c]-> 3 together with others", "not together with 1 --[c]-> 3"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}

@@ -9,8 +9,11 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/text/steptext"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // maxShownSteps is how many shown steps a watch remembers. The reports about one step come close
@@ -84,6 +87,30 @@ func (c modelChanges) seen(e WatchJSON) bool {
 	return false
 }
 
+// caption returns the title of a report that is about no rule.
+func (e WatchJSON) caption() string {
+	switch {
+	case e.Kind == view.KindName(client.ReportTimeout):
+		return triage.TimeoutCaption(e.State)
+	case e.Transition == nil:
+		return e.Kind
+	case e.Kind == view.KindName(client.ReportLostStep):
+		return triage.Caption(&spexv1.DeviationInfo{Kind: triage.Lost, Transition: &typesv1.Transition{Action: e.Transition.Action}})
+	}
+	return triage.StepCaption(e.Conformance, model.Transition(*e.Transition)) + e.circumstance()
+}
+
+// circumstance continues the line of a step that does not deviate by itself.
+func (e WatchJSON) circumstance() string {
+	switch {
+	case e.Consequence():
+		return fmt.Sprintf(" as a consequence of #%d", e.Origin.Seq)
+	case e.Joint != nil:
+		return " together with others"
+	}
+	return ""
+}
+
 // drawEvent writes a report as text: one line, and the explanation below it.
 func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	if e.Finding != nil && (e.Finding.Withdrawn || !e.Finding.Deadline.Time().IsZero()) {
@@ -101,11 +128,11 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	case e.Finding != nil && e.Kind != "timeout":
 		what, style = e.Finding.Describe()
 	case e.Conformance != "":
-		what, style = e.describeStep(steptext.Transition), view.ConformanceCell(e.Conformance).Style
+		what, style = e.caption(), view.ConformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
-		what, style = fmt.Sprintf("still in %s, due %s", e.State, cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
+		what, style = fmt.Sprintf("%s, due %s", e.caption(), cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
-		what, style = e.describeStep(steptext.Transition), cli.Bad
+		what, style = e.caption(), cli.Bad
 	case e.Mode != nil && *e.Mode == "sealed" && e.ModeRevision == 1: // nothing was learned, as with model: specification
 		e.Kind, what = "checking", fmt.Sprintf("version %d", e.SpecVersion)
 	case e.Mode != nil:
