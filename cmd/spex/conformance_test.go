@@ -86,11 +86,11 @@ func lostStepSession(s session) {
 	s.says("instance list --spec slow --where timed_out", 0, "s1")
 	s.says("instance transition s1 reply --after question", 0, "s1 pending")
 	s.says("instance transition s1 ask --request-id question", 0)
-	s.says("instance get s1", 0, "timed out in filed", "are lost", "Send it again with its state")
+	s.says("instance get s1", 0, `timeout in state "filed"`, "are lost", "Send it again with its state")
 	s.says("instance get s1 --history 1 -o json", 0, `"reason": "state_needed"`)
 	s.says("deviations --kind lost", 0, `held step "reply" is lost`, `!from state ""`)
 	s.says("instance list --where 'lost == 1'", 0, "1 step lost")
-	s.says("watch --spec slow --from oldest --kind lost_step --limit 1", 0, "s1 reply lost", "names no state", "!no instance")
+	s.says("watch --spec slow --from oldest --kind lost_step --limit 1", 0, `s1 held step "reply" is lost`, "names no state", "!no instance")
 }
 
 func acceptanceSession(s session) {
@@ -121,7 +121,7 @@ func logTimesSession(s session) {
 	s.apply("patient", "model: specification\ntransition_timeout: 2d\non_error: {transition_timeout: accept}")
 	s.says(replay+"patient --prefix again-", 0, "timeouts 1")
 	s.write("log.csv", "case,activity\nl3,__initialisation__\nl3,grant\n")
-	s.says(replay+"timed", 0, "deadlines were not checked for 1 event")
+	s.says(replay+"timed", 0, "deadlines were not checked for 1 step")
 	s.write("log.csv", "case,activity,time\nl4,grant,2015-03-01\nl4,ask,2016-03-01\n")
 	s.says(replay+"timed", 1, "timeouts 0", "forbidden 1") // the case waited in a terminal state
 	s.says("model deviation timed 'granted --[ask]-> asked'", 0, "since 2016-03-01", "l4 3 2016-03-01")

@@ -91,7 +91,7 @@ func numberIDLogSession(s session) {
 	for _, ids := range [][2]string{{"1.1", "1.10"}, {"1.10", "1.1"}, {"1.10", "1.100"}, {"1", "1.00"}, {"1500", "15e2"}} {
 		s.write("l.jsonl", statusLines(fmt.Sprintf("%s:created %[1]s:active %s:created %[2]s:active", ids[0], ids[1])))
 		note := fmt.Sprintf("the ids %s (line 1) and %s (line 3) were read as one case: give --number-ids", ids[0], ids[1])
-		s.says("log info"+log, 0, note)
+		s.says("log info"+log, 0, strings.Replace(note, "one case", "one instance", 1))
 		s.says(check, 1, `"cases": 1`, `"`+note)
 		s.says(check+"--number-ids value", 1, `"cases": 1`, "!give --number-ids")
 		s.says(check+"--number-ids written", 0, `"cases": 2`, "!give --number-ids")

@@ -42,7 +42,7 @@ func TestReplayNamesTheCasesOfAnOlderVersion(t *testing.T) {
 	s.says("replay log.csv --spec bill --fail-on-deviation", 0, "!another version")
 	s.write("bill.yaml", billSpec+closedSoon)
 	s.says("spec apply bill.yaml", 0)
-	s.says("replay log.csv --spec bill", 0, "1 case of an earlier replay kept another version", "soon 0 0 1")
+	s.says("replay log.csv --spec bill", 0, "1 instance of an earlier replay kept another version", "soon 0 0 1")
 	s.says("replay log.csv --spec bill --fail-on-deviation", 1, "another --prefix")
 	s.says("replay log.csv --spec bill --fail-on-deviation --prefix new/", 1, "soon 0 1 0", "!another version")
 }

@@ -36,13 +36,13 @@ func TestLogsBeginCasesAsIngestDoes(t *testing.T) {
 
 	const mayBeOlder = "case,activity,time|a,abort,@1|a,repay,@2"
 	check(mayBeOlder, "--actions-only", 1, "!adopted")
-	check(mayBeOlder, "--actions-only --adopt", 0, "adopted 1 case", "bought-before")
+	check(mayBeOlder, "--actions-only --adopt", 0, "adopted 1 instance", "bought-before")
 	replay("--actions-only --adopt", 0)
 	replay("--actions-only --adopt", 0)
 	s.says("instance get a -o json", 0, `"seq": 3`, `"adopted": true`)
 
 	// The later events choose the state of an action that shows none.
-	check("case,activity,time|b,view,@1|b,repay,@2", "--actions-only --adopt", 0, "adopted 1 case")
+	check("case,activity,time|b,view,@1|b,repay,@2", "--actions-only --adopt", 0, "adopted 1 instance")
 	check("case,activity,time|b,win,@1|b,abort,@2|b,repay,@3", "--actions-only --adopt", 1, "!adopted")
 	check("case,activity,state,time|c,print,free,@1|c,buy,bought,@2", "--state state --adopt", 0, "!adopted")
 

@@ -41,18 +41,18 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		{"the end in a row without a case", "case,activity,time,fee|a,submit,@1,1|-,ping,@30,", "", 1, []string{"until 2015-03-02 06:00"}},
 		{"the end of XES with --where", traces, "--where desk=a", 1, []string{"until 2015-03-02 06:00"}},
 		{"the end of XES with --max-cases", traces, "--max-cases 1", 1, []string{"until 2015-03-02 06:00"}},
-		{"nothing from then on", waits, "--from 2016-01-01", cli.ExitFailed, []string{"no event that fits --from", "to 2015-03-02T06", "!pipe"}},
-		{"all cases skipped", traces, "--skip-cases 2", cli.ExitFailed, []string{"no event that fits --skip-cases"}},
-		{"until before the log", waits, "--until 2014-03-02", cli.ExitUsage, []string{"before the first event of the log, at 2015-03-01 01:00"}},
-		{"until within the log", waits, "--until 2015-03-01T05:00Z", 0, []string{"until 2015-03-01 05:00", "events after --until, up to 2015-03-02 06:00"}},
+		{"nothing from then on", waits, "--from 2016-01-01", cli.ExitFailed, []string{"no step that fits --from", "to 2015-03-02T06", "!pipe"}},
+		{"all instances skipped", traces, "--skip-cases 2", cli.ExitFailed, []string{"no step that fits --skip-cases"}},
+		{"until before the log", waits, "--until 2014-03-02", cli.ExitUsage, []string{"before the first step of the log, at 2015-03-01 01:00"}},
+		{"until within the log", waits, "--until 2015-03-01T05:00Z", 0, []string{"until 2015-03-01 05:00", "steps after --until, up to 2015-03-02 06:00"}},
 		{"a nested field", object + `"fee":20}}`, "", 1, []string{`the field "fee" from "loan.fee"`, "20 < 9"}},
 		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 0, []string{`"loan.fee" or "bank.fee"`}},
 		{"JSON from copy", object + `"note":"a 3\\" nail"}}`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
-		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 0, []string{"events may be missing", "psql -At"}},
+		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 0, []string{"steps may be missing", "psql -At"}},
 		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
 		{"other bad JSON", object + `"path":"C:\\"}}|{oops}`, "", cli.ExitFailed, []string{"--skip-bad-lines", "!psql"}},
 		{"no usual name for the case", "case,case id,action|1,1,submit", "", cli.ExitFailed, []string{"found no column for the case", "!concept:name"}},
-		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "", 0, []string{`the case from "loan_id", the activity from "action"`}},
+		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "-o json", 0, []string{`the case from \"loan_id\", the activity from \"action\"`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := session{t, sh}
@@ -62,7 +62,7 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 		})
 	}
 	root.write("export", logText("case,activity,time,fee|a,submit,@1,1|a,approve,,|b,submit,@2,1"))
-	root.says("log check export loan.yaml --fail-on-unchecked", 1, "not everything was checked: 1 event without a time")
+	root.says("log check export loan.yaml --fail-on-unchecked", 1, "not everything was checked: 1 step without a time")
 	const replay = "replay export --spec loan --concurrency 1 --continue"
 	root.write("export", logText(waits))
 	root.says(replay, 0)

@@ -213,8 +213,8 @@ func TestEqualTimesAreMarked(t *testing.T) {
 		}
 	}
 	s.write("log.csv", logText("id,loan_id,event,at|2,7,decline,@1|1,7,submit,@1|3,8,submit,@2|4,8,decline,@2"))
-	s.says("log check log.csv loan.yaml", 1, "1 of 2 cases conform", "Depends on the order of equal times: 1 of 1", "deviations in 1 case depend on", "--sequence id", "!--adopt")
-	s.says("log check log.csv loan.yaml --sequence id", 0, "2 of 2 cases conform", "!equal times")
+	s.says("log check log.csv loan.yaml", 1, "1 of 2 instances conform", "Depends on the order of equal times: 1 of 1", "deviations in 1 instance depend on", "--sequence id", "!--adopt")
+	s.says("log check log.csv loan.yaml --sequence id", 0, "2 of 2 instances conform", "!equal times")
 }
 
 func TestLogCheckOfRulesAndDeadlines(t *testing.T) {
@@ -226,10 +226,10 @@ rules:
 `)
 	s.write("log.csv", logText("case,status,time,amount,limit|fine,review,@1,,9|fine,approved,@2,,|fine,funded,@5,9,|much,review,@1,,9|much,approved,@2,,|much,funded,@3,10,"+
 		"|late,review,@1,,|late,approved,@2,,|idle,draft,@1,,|vague,review,@1,,9|vague,approved,@2,,|vague,funded,@3,n/a,|open,review,@20,,"))
-	s.says("log check log.csv loan.yaml", 1, "2 of 6 cases conform", `rule "within-limit" is broken 1 1 much, line 7`, "10 <= 9 is false", `rule "funded-soon" is overdue 1 1 late, line 9`,
-		`timeout in state "draft" 1 1 idle, line 10`, "NOT CHECKED COUNT CASES EXAMPLE rule within-limit: unchecked 1 1 vague, line 13", "2 conforming, 3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
+	s.says("log check log.csv loan.yaml", 1, "2 of 6 instances conform", `rule "within-limit" is broken 1 1 much, line 7`, "10 <= 9 is false", `rule "funded-soon" is overdue 1 1 late, line 9`,
+		`timeout in state "draft" 1 1 idle, line 10`, "NOT CHECKED COUNT INSTANCES EXAMPLE rule within-limit: unchecked 1 1 vague, line 13", "3 deviating, 1 not fully checked", "until 2015-03-01 20:00")
 	s.says("log check log.csv loan.yaml --until 2015-03-03", 1, `timeout in state "review" 1 1 open, line 14`)
-	s.says("log check log.csv loan.yaml --where case=vague", 0, "0 of 1 case conforms", "1 not fully checked")
+	s.says("log check log.csv loan.yaml --where case=vague", 0, "0 of 1 instance conforms", "1 not fully checked")
 	s.says("log check log.csv loan.yaml --where case=idle --until 2015-03-03", 1, `timeout in state "draft"`)
 	s.write("loan.yaml", "name: loan\n"+loanSpecs[""]+"timeouts: {draft: 5h}\non_error: {transition_timeout: accept}\n")
 	s.says("log check log.csv loan.yaml", 0, `timeout in state "draft"`)
@@ -238,15 +238,15 @@ rules:
 func TestLogCheckSaysWhatItCouldNotCheck(t *testing.T) {
 	s := offlineSession(t, "  - [review, approve, funded]\n")
 	s.write("log.csv", logText("case,activity,time|1,submit,@1|1,approve,@2|1,repay,@3|2,submit,@1|3,submit,@1|3,decline,2999-12-31T00:00:00Z"))
-	s.says("log check log.csv loan.yaml --actions-only", cli.ExitFailed, "1 of 3 cases conform", "not checked: approve 1 1 1, line 3", "several states",
-		"not checked: decline 1 1 3, line 7", "out of range", "3 ok, 3 not checked", "2 cases could not be checked")
+	s.says("log check log.csv loan.yaml --actions-only", cli.ExitFailed, "1 of 3 instances conform", "not checked: approve 1 1 1, line 3", "several states",
+		"not checked: decline 1 1 3, line 7", "out of range", "in 6 steps", "not checked 3 steps", "2 instances could not be checked")
 }
 
 func TestLogCheckNamesWhatItPassesOver(t *testing.T) {
 	s := offlineSession(t, "")
 	s.write("log.csv", logText("case,activity,status,time|1,submit,REVIEW,@1|2,fund,FUNDED,@2"))
-	s.says("log check log.csv loan.yaml", 1, "actions alone", `the column "status" was not read`, "In 1 case the first event", "give --adopt")
-	s.says("log check log.csv loan.yaml --actions-only --adopt", 0, "adopted 1 case", "!was not read", "!give --adopt")
+	s.says("log check log.csv loan.yaml", 1, "actions alone", `the column "status" was not read`, "In 1 instance the log begins with a step from the middle", "give --adopt")
+	s.says("log check log.csv loan.yaml --actions-only --adopt", 0, "adopted 1 instance", "!was not read", "!give --adopt")
 }
 
 func TestLogCheckWritesFiles(t *testing.T) {

@@ -44,12 +44,12 @@ func TestRivalTimes(t *testing.T) {
 		}
 		const check = "log check log hire.yaml --fail-on-unchecked"
 		write("2015-06-01T12:00:00Z")
-		s.says(check, 1, "0 of 1 case", "NOT CHECKED", "--timestamp "+strconv.Quote(tc.chosen), "--timestamp "+strconv.Quote(tc.rival))
+		s.says(check, 1, "0 of 1 instance", "NOT CHECKED", "--timestamp "+strconv.Quote(tc.chosen), "--timestamp "+strconv.Quote(tc.rival))
 		s.says("log check log hire.yaml -o json", 0, `"kind": "rival_column"`, `"incomplete_cases": 1`)
 		s.says(check+" --timestamp "+tc.chosen, 0)
-		s.says(check+" --timestamp "+tc.rival, 1, "in-time: overdue", "!could be")
+		s.says(check+" --timestamp "+tc.rival, 1, `"in-time" is overdue`, "!could be")
 		s.says("log info log", 0, "may also be the time")
-		s.says("replay log --spec hire --fail-on-unchecked --prefix "+name, 1, "1 case not checked", "could be the time")
+		s.says("replay log --spec hire --fail-on-unchecked --prefix "+name, 1, "1 instance not checked", "could be the time")
 		write("2015-06-01T07:00:00Z")
 		s.says(check, 1, "could be the time")
 		write("2015-06-01T09:00:00Z")
@@ -111,12 +111,12 @@ func TestRivalStates(t *testing.T) {
 	for old, next := range map[string]string{"OldValue": "NewValue", "oldvalue": "newvalue", "old_value_char": "new_value_char"} {
 		s.write("log", "case,"+old+","+next+raced)
 		s.says(check, 3, "--state "+strconv.Quote(next))
-		s.says(check+"--activity "+next, 1, "but the old state is free")
+		s.says(check+"--activity "+next, 1, "--(missed steps)-> free")
 	}
 	s.write("log", "case,old_value,value"+raced) // Redmine
 	s.says(check+"--activity value", 1, `--from-state "none"`, `--from-state "old_value"`)
 	s.says(check+"--activity value --from-state none", 0)
-	s.says(check+"--activity value --from-state old_value", 1, "but the old state is free")
+	s.says(check+"--activity value --from-state old_value", 1, "--(missed steps)-> free")
 
 	s.write("log", "case,action,status,mirror\na,charge,hired,hired\na,credit,hired,back\na,return,back,back\n")
 	s.says(check, 1, `--state "status"`, `--state "mirror"`)
@@ -145,7 +145,8 @@ func TestZonesInRows(t *testing.T) {
 		{"time,tz", "42071.0417,EST", "42071.1875,EDT"},
 	} {
 		s.write("log", fmt.Sprintf("case,action,%s\na,charge,%s\na,return,%s\n", tc[0], tc[1], tc[2]))
-		s.says(check, 0, "reading the zones")
+		s.says(check, 0)
+		s.says("log info log", 0, "reading the zones")
 		s.says(check+"--zone-column none", 1, "overdue")
 		s.says(check+"--time-zone UTC", 1, "add --zone-column")
 	}
@@ -157,8 +158,8 @@ func TestZonesInRows(t *testing.T) {
 	s.says(check, 1, "a zone is not known")
 	s.says(check+"--zone-column tz --time-zone Asia/Kolkata", 0)
 	s.write("log", "case,action,time,tz\nb,charge,2015-06-01 08:00,UTC\na,charge,2015-06-01 08:00,Nepal Time\na,return,2015-06-01 09:00,UTC\n")
-	s.says(check, 1, "NOT CHECKED", `"Nepal Time"`, "1 of 2 cases")
-	s.says("replay log --spec hire --fail-on-unchecked", 1, "1 case not checked", `"Nepal Time"`)
+	s.says(check, 1, "NOT CHECKED", `"Nepal Time"`, "1 of 2 instances")
+	s.says("replay log --spec hire --fail-on-unchecked", 1, "1 instance not checked", `"Nepal Time"`)
 
 	writeMapping(s, "", "id: e.case, action: e.action, time: e.time")
 	for _, zone := range []string{".000 Europe/Rome", " Europe/Oslo", "[Europe/Paris]"} { // Trino, BigQuery, Temporal in JavaScript
@@ -183,7 +184,7 @@ func TestLimitThatCannotFail(t *testing.T) {
 	for _, amount := range []string{"-$30.00", "(30.00)", "30.00-"} { // Square, Excel's accounting format, SAP
 		s.write("log", "case,action,amount\na,charge,20.00\na,credit,"+amount+"\n")
 		s.says("log check log hire.yaml --fail-on-unchecked", 1, "NOT CHECKED", "rule covered: cannot fail", "negative", meant)
-		s.says("log check log meant.yaml", 1, "covered: broken", "!cannot")
+		s.says("log check log meant.yaml", 1, `"covered" is broken`, "!cannot")
 	}
 	s.says("replay log --spec hire", 0)
 	s.says("deviations --fail-on-deviation", 0, meant)
@@ -215,7 +216,8 @@ func TestShippedLogs(t *testing.T) {
 			return fmt.Sprintf(layout, fmt.Sprintf(`{"order_id":%q,"event":%q,"ts":"2015-06-01T%s:00:00Z"}`, name, event, hour))
 		}
 		s.write("log", line("charge", "08")+line("return", "12"))
-		s.says("log check log hire.yaml", 1, "in-time: overdue", "2 records: 2 used", "!could be")
+		s.says("log check log hire.yaml", 1, `"in-time" is overdue`, "!could be")
+		s.says("log info log", 0, "2 records: 2 used")
 		s.says("ingest m.yaml", 0)
 		s.says("instance get "+name, 0, "back", "2015-06-01")
 	}
@@ -223,7 +225,7 @@ func TestShippedLogs(t *testing.T) {
 {"message":"listening"}
 {"message":"{\"order_id\":\"a\",\"ev"}`)
 	s.says("log check log hire.yaml", 3, "log:3", `in the field "message"`)
-	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 used, 1 without a case, 1 unreadable")
+	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 used, 1 without an instance, 1 unreadable")
 
 	// A record that is an event keeps its own fields.
 	s.write("log", `{"order_id":"own","event":"charge","ts":"`+at+`","message":"{\"order_id\":\"quoted\",\"event\":\"return\"}"}`)
@@ -231,7 +233,8 @@ func TestShippedLogs(t *testing.T) {
 	s.says("ingest m.yaml --dry-run", 0, "own", "!quoted")
 
 	s.write("log", `{"Body":"{\"order_id\":9007199254740993,\"event\":\"charge\"}"}`+"\n"+`{"Body":"ping"}`) // SQS
-	s.says("log check log hire.yaml", 0, `JSON in "Body"`)
+	s.says("log check log hire.yaml", 0)
+	s.says("log info log", 0, `JSON in "Body"`)
 	s.says("ingest m.yaml --dry-run", 0, "write parseJSON(e.Body).order_id")
 	writeMapping(s, "", `when: 'parseJSON(e.Body).event != ""', id: parseJSON(e.Body).order_id, action: parseJSON(e.Body).event, data: {x: parseJSON(e.Body).x}`)
 	s.says("ingest m.yaml --dry-run", 0, "9007199254740993", "!no such key")
@@ -257,7 +260,7 @@ func TestShippedLogsThatNeedAdvice(t *testing.T) {
 	}
 
 	s.write("log", event+`{"order_id":"b","ev`+event+event+event)
-	s.says("log check log hire.yaml --skip-bad-lines", 0, "events are missing")
+	s.says("log check log hire.yaml --skip-bad-lines", 0, "steps are missing")
 	s.says("ingest m.yaml --dry-run", 0, "cannot be read either: at least 2")
 }
 
@@ -324,7 +327,7 @@ func TestAnEventBehindAPrefixIsNoPlainMessage(t *testing.T) {
 	s.says("log check log hire.yaml", 3, `"message" has an unknown prefix`, "jq -c '(.message")
 	s.says("log check log hire.yaml --skip-bad-lines", 0, "1 unreadable")
 	write(`connecting with {"port":5432}`)
-	s.says("log check log hire.yaml", 0, "1 without a case")
+	s.says("log check log hire.yaml", 0, "1 without an instance")
 }
 
 // A draft passes the export from which it was mined, and says nothing of a column that the export has not shown.
@@ -349,7 +352,7 @@ func TestMinedExports(t *testing.T) {
 		s.says("spec discover log.csv --name mined --rules", 0, "-sum.credit", "!== meta.place", "--all-rules")
 		s.says("spec discover log.csv --name mined --all-rules", 0, "-sum.credit", "== meta.place", "!return has its")
 		s.says("spec discover log.csv --name mined --all-rules --out mined.yaml", 0)
-		s.says("log check log.csv mined.yaml --fail-on-unchecked", 0, "60 of 60 cases")
+		s.says("log check log.csv mined.yaml --fail-on-unchecked", 0, "60 of 60 instances")
 		if err := os.Remove("mined.yaml"); err != nil {
 			t.Fatal(err)
 		}
@@ -359,7 +362,7 @@ func TestMinedExports(t *testing.T) {
 func TestReasonsInFileHaveNoReservedNames(t *testing.T) {
 	s := hireSession(t, "rules: [{name: soon, action: __initialisation__, expect: charge, within: 1h}]\n")
 	s.write("log", "case,action,state,time\na,__initialisation__,free,2015-06-01 08:00\na,charge,hired,2015-06-01 10:00\n")
-	s.says("log check log hire.yaml --out out.csv", 1, "soon: overdue", "!__")
+	s.says("log check log hire.yaml --out out.csv", 1, `"soon" is overdue`, "!__")
 	out, err := os.ReadFile("out.csv")
 	if err != nil {
 		t.Fatal(err)
@@ -380,7 +383,7 @@ func TestIdenticalLines(t *testing.T) {
 		event + event, // Firehose has retried
 	} {
 		s.write("log", log)
-		s.says("log check log hire.yaml", 1, "1 event is identical", "--skip-duplicates")
+		s.says("log check log hire.yaml", 1, "1 step is identical", "--skip-duplicates")
 		s.says("log check log hire.yaml --skip-duplicates", 0, "1 left out by --skip-duplicates")
 	}
 	const step = "id: e.case, action: e.action, time: e.time"
@@ -390,7 +393,7 @@ func TestIdenticalLines(t *testing.T) {
 	s.says("ingest m.yaml --fail-on-deviation", 0, "!identical")
 
 	s.write("log", "case,action,time,by\na,charge,2015-06-01,x\na,credit,2015-06-02,x\na,credit,2015-06-02,y\n")
-	s.says("log check log hire.yaml --skip-duplicates", 0, "3 used")
+	s.says("log check log hire.yaml --skip-duplicates", 0, "in 4 steps", "!left out")
 	s.write("log", "case,action\na,charge\na,credit\na,credit\n")
 	s.says("log check log hire.yaml", 0, "!identical")
 }
@@ -401,7 +404,7 @@ func TestNumbersAsIDs(t *testing.T) {
 	for plain, written := range map[string]string{"3000000": "3e+06", "40000000": "4E7", "51": "51.00", "5.5": "5.50", "6100001": "6.100001e6"} {
 		s.write("log", fmt.Sprintf(`{"case":%s,"action":"charge","time":1.4e+09}
 {"case":%s,"action":"return","time":1400000001}`, written, plain))
-		s.says("log check log hire.yaml", 0, "1 of 1 case")
+		s.says("log check log hire.yaml", 0, "1 of 1 instance")
 		s.says("ingest m.yaml --fail-on-deviation", 0)
 		s.says("instance get "+plain, 0, "back")
 	}
@@ -435,8 +438,8 @@ func TestMessagesNameTheCause(t *testing.T) {
 		status int
 		says   string
 	}{
-		{"case,action\nNAN,charge\nNat,charge\nnull,charge\n", 0, "3 of 3 cases"},
-		{`{"case":"null","action":"charge"}`, 0, "1 of 1 case"},
+		{"case,action\nNAN,charge\nNat,charge\nnull,charge\n", 0, "3 of 3 instances"},
+		{`{"case":"null","action":"charge"}`, 0, "1 of 1 instance"},
 		{"case,action,note\na,charge,null\nnull,charge,x\n", 3, `case is "null", which stands for a missing value`},
 		{"case,action,time\na,#N/A,2015-06-01\n", 3, `action is "#N/A"`},
 		{`{"case":"a","state":"hired"}{"case":"a","state":{"back":"late"}}`, 3, `state is the object {"back":"late"}`},
@@ -501,7 +504,7 @@ a,return,2015-06-02T00:00:01Z,2015-06-01T12:00:00Z
 	s.says(replay+" --prefix next --timestamp none", 0)
 	s.write("other", "case,action,timestamp\nb,charge,2015-06-02T00:00:00Z\n")
 	s.says("replay other --spec hire --timestamp timestamp", 0)
-	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: cases kept the times", "1 case kept the times")
+	s.says(replay+" --prefix next --timestamp occurred --fail-on-unchecked", 1, "checked: instances kept the times", "1 instance kept the times")
 	s.says(gate, 1, "1 case with a guessed column")
 	s.says(replay+" --prefix right --timestamp occurred", 0)
 	s.says(gate, 0, `"in-time" is overdue`, "!guessed column")
@@ -516,7 +519,7 @@ func TestARivalAcrossTwoExports(t *testing.T) {
 b,charge,2015-06-01T13:20:00Z,2015-06-01T12:10:00Z
 b,return,2015-06-01T13:30:00Z,2015-06-01T12:20:00Z
 `)
-	s.says(replay+" --fail-on-unchecked", 1, "1 case not checked", "may give another result", "replay all exports")
+	s.says(replay+" --fail-on-unchecked", 1, "1 instance not checked", "may give another result", "replay all exports")
 	s.says("deviations", 0, `was of "a"`)
 	s.says(replay+" --timestamp occurred --prefix part", 0)
 	s.says("deviations --fail-on-unchecked", 1, "guessed column")
@@ -534,7 +537,7 @@ func TestAContinuedCaseKeepsItsColumnOfTimes(t *testing.T) {
 			s.says(replay, 0)
 			s.write("log", head+second)
 			s.says(replay+" --timestamp shipped", 3, `line 2 is stored with the time of the column "timestamp"`, `give --timestamp "timestamp"`)
-			s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0, "had 1 event already")
+			s.says(replay+" --timestamp timestamp --fail-on-unchecked", 0, "had 1 step already")
 			s.says("deviations --fail-on-deviation", 0)
 		})
 	}

@@ -20,13 +20,13 @@ func TestLogInfo(t *testing.T) {
 	}
 	sh := newShell(nil)
 	out := strings.Join(strings.Fields(sh.mustRun(t, cli.ExitOK, "log", "info", path)), " ")
-	for _, want := range []string{"cases 2", "events 3", "activities 2", "variants 2", "first event 2026-03-02 09:05", "last event 2026-03-13 14:00",
-		"case from Case ID", "activity from Activity", "time from Timestamp", "times are dates", "other columns Owner", "2 order 1 pay", "1 50.0% order > pay"} {
+	for _, want := range []string{"instances 2", "steps in the log 3", "activities 2", "variants 2", "first step 2026-03-02 09:05", "last step 2026-03-13 14:00",
+		"instance from Case ID", "activity from Activity", "time from Timestamp", "times are dates", "other columns Owner", "2 order 1 pay", "1 50.0% order > pay"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in %s", want, out)
 		}
 	}
-	if notes := sh.stderr.String(); !strings.Contains(notes, `reading the case from "Case ID"`) {
+	if notes := sh.stderr.String(); !strings.Contains(notes, `reading the instance from "Case ID"`) {
 		t.Errorf("stderr %q", notes)
 	}
 	var info logs.LogInfoJSON
@@ -55,7 +55,7 @@ func TestLogInfoOfAnExport(t *testing.T) {
 		"--where", "no!=", "--quotes", "none", "--escapes", "--skip-bad-lines"}
 	out := strings.Join(strings.Fields(sh.mustRun(t, cli.ExitOK, args...)), " ")
 	for _, want := range []string{"read 7 lines: 2 used, 1 of the header, 1 continuing a field, 1 left out by --where, 1 of totals or remarks, 1 unreadable",
-		"case from shop+no", "old state from was", "order from n", "100.0% new > paid"} {
+		"instance from shop+no", "old state from was", "order from n", "100.0% new > paid"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in %s", want, out)
 		}

@@ -37,7 +37,7 @@ func TestReplayOfAChangedLog(t *testing.T) {
 	if r.OK != 1 || r.Errors != 2 {
 		t.Errorf("summary %+v", r)
 	}
-	want := `case "c-1" was replayed before with another event 2 (line 3): the log has "a1", the instance "a2"; ` +
+	want := `instance "c-1" was replayed before with another step 3 (line 3): the log has "a1", the instance "a2"; ` +
 		`use --prefix to replay the log as new instances, or delete this one with 'spex instance delete c-1'`
 	if !strings.Contains(sh.stderr.String(), want) {
 		t.Errorf("stderr lacks %q:\n%s", want, sh.stderr.String())
@@ -65,8 +65,8 @@ func TestReplayNamesAnotherState(t *testing.T) {
 	log := changedLog(t, "a0", "a1")
 	sh.mustRun(t, cli.ExitOK, replayArgs(log)...)
 	for flags, want := range map[string]string{
-		"--state=at":     `another event 1 (line 2): "a0" leads to "2026-01-01T00:00:00Z" in the log, and to "a0" in the instance`,
-		"--actions-only": `another event 1 (line 2): "a0" is the same, but --state or --actions-only was not`,
+		"--state=at":     `another step 2 (line 2): "a0" leads to "2026-01-01T00:00:00Z" in the log, and to "a0" in the instance`,
+		"--actions-only": `another step 2 (line 2): "a0" is the same, but --state or --actions-only was not`,
 	} {
 		sh.mustRun(t, cli.ExitFailed, replayArgs(log, flags)...)
 		if !strings.Contains(sh.stderr.String(), want) {

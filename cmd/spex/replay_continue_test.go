@@ -94,7 +94,7 @@ func TestReplayContinuesCases(t *testing.T) {
 		s := session{t, sh}
 		sh.stdin = logText(olds + "d,review,approved,@1|d,approved,funded,@2")
 		for range 2 {
-			s.says("replay - --spec loan --concurrency 1", 0, "adopted 1 case")
+			s.says("replay - --spec loan --concurrency 1", 0, "adopted 1 instance")
 			if got := s.history("d"); got != "initialisation>review approve>approved fund>funded" {
 				t.Errorf("steps %s", got)
 			}

@@ -163,7 +163,7 @@ func TestReplayCountsRefusedCases(t *testing.T) {
 	if r.Cases != 4 || r.Events != 12 || r.OK != 9 || r.Errors != 3 {
 		t.Errorf("summary %+v", r)
 	}
-	for _, want := range []string{`case "c1" stopped at its initialisation`, "3 events not recorded"} {
+	for _, want := range []string{`instance "c1" stopped at its initialisation`, "3 steps not recorded"} {
 		if !strings.Contains(sh.stderr.String(), want) {
 			t.Errorf("stderr lacks %q:\n%s", want, sh.stderr.String())
 		}
@@ -186,7 +186,7 @@ func TestReplayNamesTheEventThatIsRefused(t *testing.T) {
 	if r.OK != 2 || r.Errors != 1 {
 		t.Errorf("summary %+v", r)
 	}
-	if !strings.Contains(sh.stderr.String(), `case "c0" stopped at event 3 (line 4)`) {
+	if !strings.Contains(sh.stderr.String(), `instance "c0" stopped at step 4 (line 4)`) {
 		t.Errorf("stderr:\n%s", sh.stderr.String())
 	}
 }

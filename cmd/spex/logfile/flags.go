@@ -250,7 +250,7 @@ func (f *Flags) setSelection(opts *eventlog.Options) (err error) {
 // PrintNotes prints what the reader guessed, decided or passed over. Call it once, after the log has
 // been read or has failed.
 func PrintNotes(a *cli.App, log *eventlog.Log) {
-	for _, note := range log.Notes() {
+	for _, note := range log.ShownNotes() {
 		a.Notef("%s", note)
 	}
 }

@@ -56,7 +56,7 @@ func isFieldName(name string) bool {
 }
 
 func (l *Log) noteLeftOut(column, why string) {
-	l.notes.say("the column %.80q was not searched for rules: %s", column, why)
+	l.notes.say("the column %.80q was not searched for rules: %s", column, phrase(why))
 }
 
 // noteLeftOutAttributes names the first attribute of the traces, and of the events, that takeOther has not kept.

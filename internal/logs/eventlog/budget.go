@@ -48,7 +48,7 @@ func (l *Log) spend(bytes, line int) error {
 	if !l.budget.isFile {
 		hint = fmt.Sprintf("it comes through a pipe, so it may never end: save it as a file, which may need up to %d MB", fileBudget>>20)
 	}
-	return l.fail(line, nil, fmt.Sprintf("the cases so far need more than %d MB of memory", l.budget.most>>20), hint)
+	return l.fail(line, nil, fmt.Sprintf("the instances so far need more than %d MB of memory", l.budget.most>>20), hint)
 }
 
 // checkIdle returns an error if n rows without an event follow each other, unless the log is a file, which ends.
@@ -56,5 +56,5 @@ func (l *Log) checkIdle(n, line int) error {
 	if n <= maxIdle || l.budget.isFile {
 		return nil
 	}
-	return l.fail(line, nil, fmt.Sprintf("no event is in the last %d rows", maxIdle), "does the input never end?")
+	return l.fail(line, nil, fmt.Sprintf("no step is in the last %d rows", maxIdle), "does the input never end?")
 }

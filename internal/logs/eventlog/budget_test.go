@@ -75,7 +75,7 @@ func TestEndlessWithoutEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.src.(*tableSource).idle = maxIdle - 100
-	if _, err = render(l); err == nil || !strings.Contains(err.Error(), "l:102: no event is in the last") {
+	if _, err = render(l); err == nil || !strings.Contains(err.Error(), "l:102: no step is in the last") {
 		t.Errorf("rows: %v", err)
 	}
 	l, err = New(endlessText("<log><list key='l'>", "<string key='#' value=''/>"), "l", Options{})

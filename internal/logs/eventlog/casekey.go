@@ -62,7 +62,7 @@ var rounded = regexp.MustCompile(`^([0-9])(?:[.,]([0-9]+))?[Ee]\+([0-9]{1,2})$`)
 // returns the whole number for one that has all of its digits, such as 4.711E+03.
 func (s *tableSource) checkCase(column, id string, line int) (string, error) {
 	if len(id) > 2 && strings.Trim(id, "#") == "" {
-		return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several cases", column, id),
+		return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several instances", column, id),
 			"the column was too narrow when the sheet was saved: widen it and save again")
 	}
 	if !strings.Contains(id, "+") {
@@ -76,7 +76,7 @@ func (s *tableSource) checkCase(column, id string, line int) (string, error) {
 	if digits := parts[1] + parts[2]; exponent == len(digits)-1 {
 		return digits, nil
 	}
-	return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several cases", column, id),
+	return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several instances", column, id),
 		"a spreadsheet has rounded the number, or another program: export the log again, with that column as text")
 }
 
@@ -189,8 +189,8 @@ func (s *tableSource) noteOtherCases() {
 	isCall := strings.HasSuffix(name, "requestid") || strings.HasSuffix(name, "traceid")
 	switch {
 	case single >= 3 && single*10 >= len(s.cases)*9 && len(s.whereAt) == 0:
-		s.log.notes.say("%d of %d cases have a single event, so %q may not identify the case; %s", single, len(s.cases), s.log.Columns().Case, hint)
+		s.log.notes.say("%d of %d cases have a single event, so %q may not identify the case; %s", single, len(s.cases), s.log.Columns().Case, phrase(hint))
 	case isCall && s.log.opts.Columns.Case == "" && len(s.otherCases) > 0:
-		s.log.notes.say("%q may identify a call; %s", s.cols.Case, hint)
+		s.log.notes.say("%q may identify a call; %s", s.cols.Case, phrase(hint))
 	}
 }

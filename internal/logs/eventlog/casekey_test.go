@@ -21,7 +21,7 @@ func TestKeysOfSeveralColumns(t *testing.T) {
 		{"the separator within", "x,y,event\na+b,c,order\na,b+c,pay\na\\,+c,ship\n", key("x", "y"), "a\\+b+c: order\na+b\\+c: pay\na\\\\+\\+c: ship\n", `"x+y"`},
 		{"an empty name", "no,event\n1,order\n", key("no", ""), "1: order\n", ""},
 		{"a part is empty", "shop,no,event\na,1,order\na,,pay\n", key("shop", "no"), refused, "export:3: no is empty"},
-		{"a part is rounded", "shop,no,event\na,4.5E+11,order\n", key("shop", "no"), refused, `no: "4.5E+11" may stand for several cases`},
+		{"a part is rounded", "shop,no,event\na,4.5E+11,order\n", key("shop", "no"), refused, `no: "4.5E+11" may stand for several instances`},
 		{"a column is missing", "shop,no,event\na,1,order\n", key("shop", "id"), refused, `no column "id" for the case`},
 		{"JSON", `[{"shop":"a","o":{"no":1},"event":"order"},{"shop":"b","o":{"no":1},"event":"pay"}]`, key("shop", "o.no"), "a+1: order\nb+1: pay\n", ""},
 		{"XES", xes(shop("1", "a", "order") + shop("1", "b", "pay")), key("shop", "concept:name"), "a+1: order\nb+1: pay\n", ""},
@@ -44,7 +44,7 @@ func TestKeysDoNotCollide(t *testing.T) {
 }
 
 func TestRoundedCases(t *testing.T) {
-	const several, zeros = "may stand for several cases", "a program may have rounded them"
+	const several, zeros = "may stand for several instances", "a program may have rounded them"
 	sheet := func(id string) string {
 		return bookOf(sheetXML(sheetRow(1, "order_id", "event")+strings.Replace(sheetRow(2, "#", "order"), `t="inlineStr"><is><t>#</t></is>`, "><v>"+id+"</v>", 1)), "")
 	}

@@ -35,8 +35,8 @@ func TestCells(t *testing.T) {
 func TestCellsRefused(t *testing.T) {
 	for cell, want := range map[string]string{
 		"NULL": `l.csv:2: case is "NULL", which stands for a missing value`, "#N/A": `l.csv:2: case is "#N/A"`, "\u00a0": "l.csv:2: case is empty", "(null)": `l.csv:2: case is "(null)"`,
-		"4.50001E+11": `l.csv:2: case: "4.50001E+11" may stand for several cases; a spreadsheet has rounded`,
-		`"4,5E+11"`:   `"4,5E+11" may stand for several cases`,
+		"4.50001E+11": `l.csv:2: case: "4.50001E+11" may stand for several instances; a spreadsheet has rounded`,
+		`"4,5E+11"`:   `"4,5E+11" may stand for several instances`,
 		"########":    "too narrow",
 	} {
 		_, err := read("case,activity,time\n"+cell+",order,2026-03-02\n", "l.csv", Options{})
@@ -53,7 +53,7 @@ func TestCellsRefused(t *testing.T) {
 // Of several columns with times, the chosen one must have those of the events.
 func TestTimesOfTheCase(t *testing.T) {
 	const head = "order_id,status,created_at,updated_at\n"
-	const asked = `"created_at" has the same time in all rows of a case, so it may not be the time of the events; that may be "updated_at"; name the right one with --timestamp`
+	const asked = `"created_at" has the same time in all rows of an instance, so it may not be the time of the steps; that may be "updated_at"; name the right one with --timestamp`
 	for _, tc := range []struct{ name, text, timestamp, want, err string }{
 		{"one creation for each case", head + "1,paid,2026-03-01,2026-03-03\n1,new,2026-03-01,2026-03-02\n", "", "", asked},
 		{"the user names the column", head + "1,paid,2026-03-01,2026-03-03\n1,new,2026-03-01,2026-03-02\n", "updated_at", "1: new@3 paid@2\n", ""},

@@ -53,8 +53,8 @@ const (
 // reasonTexts follow a number.
 var reasonTexts = map[Reason]string{
 	Header: "of the header", Empty: "empty", Continuation: "continuing a field", Remark: "of totals or remarks",
-	NoCase: "without a case", NoActivity: "without an activity", Bad: "unreadable", Misplaced: "misplaced", Duplicate: "left out by --skip-duplicates",
-	ByWhere: "left out by --where", ByLifecycle: "left out by --lifecycle", NotSelected: "of cases that were not selected",
+	NoCase: "without an instance", NoActivity: "without an activity", Bad: "unreadable", Misplaced: "misplaced", Duplicate: "left out by --skip-duplicates",
+	ByWhere: "left out by --where", ByLifecycle: "left out by --lifecycle", NotSelected: "of instances that were not selected",
 }
 
 // String returns the counts in one line: "7 lines: 5 used, 1 of the header, 1 empty".
@@ -63,7 +63,16 @@ func (c Counts) String() string {
 	for _, p := range c.Passed {
 		parts = append(parts, strconv.Itoa(p.Count)+" "+reasonTexts[p.Reason])
 	}
-	return plural(c.Read, c.Unit, c.Unit+"s") + ": " + strings.Join(parts, ", ")
+	unit := c.Unit
+	if unit == "event" { // the outputs say "step", but what is passed over is none
+		unit = "record"
+	}
+	return string(plural(c.Read, unit, unit+"s")) + ": " + strings.Join(parts, ", ")
+}
+
+// Skipped reports whether anything was passed over that may have been an event.
+func (c Counts) Skipped() bool {
+	return slices.ContainsFunc(c.Passed, func(p Passed) bool { return p.Reason != Header && p.Reason != Empty && p.Reason != Continuation })
 }
 
 // pass counts n that were passed over, from a line on.

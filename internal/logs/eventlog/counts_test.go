@@ -21,15 +21,15 @@ func TestCounts(t *testing.T) {
 		want string
 	}{
 		{"Orders\n\ncase,activity,note\n1,A,\"a\nb\"\n,,\n-,A,\n1,-,\ncase,activity,note\n1,__initialisation__,\n(6 rows)\n\n", Options{},
-			"12 lines: 2 used, 3 of the header, 3 empty, 1 continuing a field, 1 without a case, 1 without an activity, 1 of totals or remarks"},
-		{threeCases, Options{Where: []Match{{Column: "activity", Value: "A"}}, SkipCases: 2}, "5 lines: 1 used, 1 of the header, 2 of cases that were not selected, 1 left out by --where"},
-		{threeCases, Options{From: time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC), MaxCases: 1}, "5 lines: 1 used, 1 of the header, 3 of cases that were not selected"},
+			"12 lines: 2 used, 3 of the header, 3 empty, 1 continuing a field, 1 without an instance, 1 without an activity, 1 of totals or remarks"},
+		{threeCases, Options{Where: []Match{{Column: "activity", Value: "A"}}, SkipCases: 2}, "5 lines: 1 used, 1 of the header, 2 of instances that were not selected, 1 left out by --where"},
+		{threeCases, Options{From: time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC), MaxCases: 1}, "5 lines: 1 used, 1 of the header, 3 of instances that were not selected"},
 		{"case,activity,lifecycle\n1,A,start\n1,A,complete\n1,A,x,y\n", Options{Lifecycle: LifecycleComplete, SkipBadLines: true, Columns: Columns{Timestamp: NoColumn}}, "4 lines: 2 used, 1 of the header, 1 unreadable"},
 		{"case,activity,lifecycle\n1,A,start\n1,A,complete\n", Options{Lifecycle: LifecycleComplete}, "3 lines: 1 used, 1 of the header, 1 left out by --lifecycle"},
 		{bookOf(sheetXML(sheetRow(2, "case", "activity")+sheetRow(5, "1", "A")+`<row r="9"/>`), ""), Options{}, "5 rows: 1 used, 3 empty, 1 of the header"},
-		{twoRecords + "\n{}\n", Options{}, "3 records: 2 used, 1 without a case"},
+		{twoRecords + "\n{}\n", Options{}, "3 records: 2 used, 1 without an instance"},
 		{xes(trace("1", "A 01", "B 02") + trace("2", "A 01") + "<trace><list><event/></list></trace>\n" + stray("2") + named("concept:name A")), Options{SkipCases: 1},
-			"6 events: 2 used, 2 of cases that were not selected, 1 misplaced, 1 without a case"},
+			"6 records: 2 used, 2 of instances that were not selected, 1 misplaced, 1 without an instance"},
 	} {
 		l, err := New(strings.NewReader(tc.text), "l", tc.opts)
 		if err != nil {

@@ -35,7 +35,7 @@ func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, m
 		if c.Begin != nil && c.Begin.State != "" {
 			from = c.Begin.State
 			if s.InitialState != "" && s.InitialState != from {
-				return nil, nil, fmt.Errorf("discover: the case %q begins in %q (line %d), and other cases in %q, but a specification has one initial state: choose cases that begin in the same state, or remove the %s events from the log",
+				return nil, nil, fmt.Errorf("discover: the instance %q begins in %q (line %d), and other instances in %q, but a specification has one initial state: choose instances that begin in the same state, or remove the %s steps from the log",
 					c.ID, from, c.Begin.Line, s.InitialState, spec.Initialisation)
 			}
 			s.InitialState = from
@@ -54,14 +54,14 @@ func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, m
 				continue
 			}
 			if len(s.Transitions) == spec.MaxTransitions {
-				return nil, nil, fmt.Errorf("discover: the cases have more than %d distinct transitions, the most that a specification can have (exceeded in line %d): choose a column with fewer activities, or fewer cases",
+				return nil, nil, fmt.Errorf("discover: the instances have more than %d distinct transitions, the most that a specification can have (exceeded in line %d): choose a column with fewer activities, or fewer instances",
 					spec.MaxTransitions, e.Line)
 			}
 			s.Transitions = append(s.Transitions, t)
 		}
 	}
 	if len(s.Transitions) == 0 {
-		return nil, nil, fmt.Errorf("discover: %w among the selected cases", ErrEmpty)
+		return nil, nil, fmt.Errorf("discover: %w among the selected instances", ErrEmpty)
 	}
 	if s.InitialState == "" && firsts[""] == 0 {
 		s.InitialState = usualFirst

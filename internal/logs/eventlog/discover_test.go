@@ -76,7 +76,7 @@ func TestDiscoverErrors(t *testing.T) {
 	if _, _, err := Discover("x", cases("", "")); !errors.Is(err, ErrEmpty) {
 		t.Errorf("no events: %v", err)
 	}
-	if _, _, err := Discover("x", cases(">new A", "A", ">old A")); err == nil || !strings.Contains(err.Error(), `begins in "old" (line 3), and other cases in "new"`) {
+	if _, _, err := Discover("x", cases(">new A", "A", ">old A")); err == nil || !strings.Contains(err.Error(), `begins in "old" (line 3), and other instances in "new"`) {
 		t.Errorf("two beginnings: %v", err)
 	}
 	broken := errors.New("broken")

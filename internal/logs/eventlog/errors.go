@@ -8,7 +8,7 @@ import (
 )
 
 // ErrEmpty is wrapped by the error about a log without events.
-var ErrEmpty = errors.New("no events")
+var ErrEmpty = errors.New("no steps")
 
 // errTokenTooLong is the error for a record or token that is longer than maxToken.
 var errTokenTooLong = fmt.Errorf("a record or element is longer than %d bytes: check that every quote and bracket is closed", maxToken)

@@ -306,7 +306,7 @@ func (o *Options) past(n int) bool {
 	return o.MaxCases > 0 && n-o.SkipCases >= o.MaxCases
 }
 
-const hintNoCase = "every event needs the identifier of its case: if only the first row of each case has it, fill it in below"
+const hintNoCase = "every step needs the identifier of its instance: if only the first row of each instance has it, fill it in below"
 
 // caseID checks the identifier of a case and puts the prefix before it.
 func (l *Log) caseID(line int, column, id string) (string, error) {
@@ -324,8 +324,8 @@ func (l *Log) caseID(line int, column, id string) (string, error) {
 // Begin that the case already has, or nil.
 func (l *Log) begin(line int, cols Columns, id, state string, t time.Time, before *Begin) (*Begin, error) {
 	if before != nil {
-		return nil, l.fail(line, nil, fmt.Sprintf("the case %q begins twice, first in line %d", id, before.Line),
-			"an instance begins only once: give each beginning its own case, or pass over identical lines with --skip-duplicates")
+		return nil, l.fail(line, nil, fmt.Sprintf("the instance %q begins twice, first in line %d", id, before.Line),
+			"an instance begins only once: give each beginning its own identifier, or pass over identical lines with --skip-duplicates")
 	}
 	if cols.State == "" {
 		state = "" // without a column of states, state is only the activity
@@ -370,7 +370,7 @@ func (l *Log) checkNames(line int, cols Columns, activity, state string) error {
 	}
 	if cols.State == "" {
 		if err := spec.CheckState(cols.Activity, state); err != nil {
-			return l.fail(line, err, "cannot be a state", "name a column with the state after the event")
+			return l.fail(line, err, "cannot be a state", "name a column with the state after the step")
 		}
 		return nil
 	}

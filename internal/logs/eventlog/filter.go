@@ -84,9 +84,9 @@ func (l *Log) CheckSelection() error {
 	}
 	hint := ""
 	if !l.Latest().IsZero() && !(p.from.IsZero() && p.to.IsZero()) {
-		hint = fmt.Sprintf("a case counts by its beginning, and the events are from %s to %s", l.Earliest().Format(time.RFC3339), l.Latest().Format(time.RFC3339))
+		hint = fmt.Sprintf("an instance counts by its beginning, and the steps are from %s to %s", l.Earliest().Format(time.RFC3339), l.Latest().Format(time.RFC3339))
 	}
-	return l.fail(0, ErrEmpty, "has no event that fits "+strings.Join(flags, " and "), hint)
+	return l.fail(0, ErrEmpty, "has no step that fits "+strings.Join(flags, " and "), hint)
 }
 
 // begins returns the time at which the case began, or zero if it has no times.

@@ -31,7 +31,7 @@ func TestSelection(t *testing.T) {
 			t.Errorf("%s: got %v, %q, want %q", tc.name, err, got, tc.want)
 		}
 	}
-	for want, where := range map[string]Match{"no event that fits": {Column: "region", Value: "west"}, `no column "city"`: {Column: "city", Value: "x"}} {
+	for want, where := range map[string]Match{"no step that fits": {Column: "region", Value: "west"}, `no column "city"`: {Column: "city", Value: "x"}} {
 		if _, err := read(threeCases, "l.csv", Options{Where: []Match{where}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -83,7 +83,7 @@ func (s *tableSource) advice(role string) string {
 		if s.json.wrapped == "" {
 			return ""
 		}
-		return fmt.Sprintf("if the events are the list %q, jq takes them out: jq -c '.%s[]'", s.json.wrapped, s.json.wrapped)
+		return fmt.Sprintf("if the steps are the list %q, jq takes them out: jq -c '.%s[]'", s.json.wrapped, s.json.wrapped)
 	}
 	if jsonrecords.HasUnknownPrefix(strings.Join(s.header, ",")) {
 		return jsonrecords.HintPrefix
@@ -93,16 +93,16 @@ func (s *tableSource) advice(role string) string {
 	}
 	for _, row := range s.sampleEvents() {
 		if at := slices.IndexFunc(row, jsonLine.MatchString); at >= 0 {
-			return fmt.Sprintf("%q has JSON: if that has the events, export the log as JSON", raw(s.header, at))
+			return fmt.Sprintf("%q has JSON: if that has the steps, export the log as JSON", raw(s.header, at))
 		}
 	}
 	for _, cell := range s.header {
 		if _, can, _ := scanTime(cell); can != 0 {
-			return "this line has a time, so the names of the columns may be missing: add a line with them above the first event"
+			return "this line has a time, so the names of the columns may be missing: add a line with them above the first step"
 		}
 	}
 	if times, _ := s.findTimes(s.sampleEvents(), nil); role == "activity" && len(times) > 1 {
-		return "if each line is a whole case, with a column for each activity, write a line for each event instead"
+		return "if each line is a whole instance, with a column for each activity, write a line for each step instead"
 	}
 	return ""
 }

@@ -195,7 +195,7 @@ func (t *jsonTable) passBad(bad *jsonrecords.Error) error {
 		l.notes.count("events are missing, since a damaged object hides those that follow in its line", "", bad.Line)
 	}
 	if hint := t.psql.hint(); hint != "" {
-		l.notes.say("events may be missing, since %s", hint)
+		l.notes.say("events may be missing, since %s", phrase(hint))
 	}
 	return nil
 }

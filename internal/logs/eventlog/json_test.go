@@ -127,7 +127,7 @@ func TestLimitsOfJSON(t *testing.T) {
 
 // Blanks, bad lines and records without an event may follow each other only so long.
 func TestEndlessJSON(t *testing.T) {
-	for line, want := range map[string]string{" \n": "no record is in the last", "text\n": "no record is in the last", "x": "no record is in the last", "{}\n": "no event is in the last"} {
+	for line, want := range map[string]string{" \n": "no record is in the last", "text\n": "no record is in the last", "x": "no record is in the last", "{}\n": "no step is in the last"} {
 		begin := strings.Repeat(orderRecord+"\n", jsonSampleRecords+1)
 		l, err := New(io.MultiReader(strings.NewReader(begin), &endlessLines{line: strings.Repeat(line, 1000)}), "l", Options{SkipBadLines: true})
 		if err != nil {

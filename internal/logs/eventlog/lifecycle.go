@@ -84,7 +84,7 @@ func (s *tableSource) guessLifecycle(rows [][]string) {
 	}
 	s.lifeAt = found[0]
 	if s.life.want == LifecycleComplete || s.life.want == LifecycleStart {
-		s.log.notes.say("reading the lifecycle from %q", s.header[s.lifeAt])
+		s.log.notes.mention("reading the lifecycle from %q", s.header[s.lifeAt])
 	}
 }
 

@@ -57,8 +57,12 @@ func (s *tableSource) locate() error {
 	} else {
 		s.overruled = s.findRivals(rows)
 	}
-	if s.guessed != "" {
-		l.notes.say("%s", s.guessed)
+	switch {
+	case s.guessed == "":
+	case s.cols.Timestamp == "" && s.cols.Sequence == "": // nothing confirms the order of the file
+		l.notes.say("%s", phrase(s.guessed))
+	default:
+		l.notes.mention("%s", phrase(s.guessed))
 	}
 	if err := s.findZones(rows); err != nil {
 		return err

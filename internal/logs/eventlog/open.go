@@ -40,7 +40,7 @@ func Open(path string, opts Options) (*Log, error) {
 // format. New unpacks the log, and converts its text to UTF-8. See Open.
 func New(r io.Reader, name string, opts Options) (*Log, error) {
 	if opts.SkipCases < 0 || opts.MaxCases < 0 {
-		return nil, fmt.Errorf("event log: the numbers of cases to skip and to read cannot be negative")
+		return nil, fmt.Errorf("event log: the numbers of instances to skip and to read cannot be negative")
 	}
 	opts.MoreCase = slices.DeleteFunc(slices.Clone(opts.MoreCase), func(name string) bool { return name == "" })
 	l := &Log{name: name, opts: opts, budget: newBudget(r)}
@@ -82,7 +82,7 @@ func (l *Log) open(r io.Reader) error {
 			l.selectLate() // which cases have events is not known before
 		}
 		if l.opts.Columns.Sequence != "" {
-			return l.fail(0, nil, "is XES, which has the events of each trace in their order", "leave out --sequence")
+			return l.fail(0, nil, "is XES, which has the steps of each trace in their order", "leave out --sequence")
 		}
 		if l.opts.SkipDuplicates || l.opts.ZoneColumn != "" {
 			return l.fail(0, nil, "is XES, which has no rows", "leave out --skip-duplicates and --zone-column")

@@ -91,7 +91,7 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 		} else if b.newestFirst {
 			place = ": events without one stay behind the event below them, since the newest events come first in the file"
 		}
-		s.log.notes.say("%s no time (first in line %d)%s", plural(missing.n, "event has", "events have"), missing.line, place)
+		s.log.notes.say("%s no time (first in line %d)%s", plural(missing.n, "event has", "events have"), missing.line, phrase(place))
 	}
 	twice.place(s, b)
 	return b, nil

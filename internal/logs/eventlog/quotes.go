@@ -132,7 +132,7 @@ func (s *tableSource) checkSpan(r record) error {
 		}
 	}
 	if events > 1 {
-		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like events", r.line+r.more), hintStray)
+		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like steps", r.line+r.more), hintStray)
 	}
 	if whole > 1 {
 		const hint = " lines with as many fields as the header: if these are events, --quotes none reads them"

@@ -11,7 +11,7 @@ func remarks(comma, a, b, c string) string {
 }
 
 func TestStrayQuotes(t *testing.T) {
-	const all, text, enclosed = "1: order pay ship\n", "read as text, as in exports without quoting", "the lines up to there look like events; --quotes none"
+	const all, text, enclosed = "1: order pay ship\n", "read as text, as in exports without quoting", "the lines up to there look like steps; --quotes none"
 	none := Options{Quotes: QuotesNone}
 	checkExports(t, []export{
 		{"two, with tabs", remarks("\t", `"call first`, "", `pipe 2"`), Options{}, all, text},

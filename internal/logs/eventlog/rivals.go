@@ -156,6 +156,6 @@ func (s *tableSource) checkRivals() error {
 	if len(names) == 0 || !s.timeIsGuessed() {
 		return nil
 	}
-	return s.log.fail(0, nil, fmt.Sprintf("%q has the same time in all rows of a case, so it may not be the time of the events; that may be %s",
+	return s.log.fail(0, nil, fmt.Sprintf("%q has the same time in all rows of an instance, so it may not be the time of the steps; that may be %s",
 		s.cols.Timestamp, quoted(names)), "name the right one with --timestamp")
 }

@@ -193,7 +193,7 @@ func (s *tableSource) addEvent(r record, n int, activity string) error {
 	row, line := r.cells, r.line
 	l, c := s.log, &s.cases[n]
 	if c.events >= maxCaseEvents {
-		return l.fail(line, nil, fmt.Sprintf("the case %q has more than %d events", s.key(row), maxCaseEvents), "if these are the events of many cases, name another column with --case")
+		return l.fail(line, nil, fmt.Sprintf("the instance %q has more than %d steps", s.key(row), maxCaseEvents), "if these are the steps of many instances, name another column with --case")
 	}
 	if err := l.spend(eventBytes, line); err != nil {
 		return err

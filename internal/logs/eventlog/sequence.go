@@ -100,7 +100,7 @@ func (s *tableSource) keepSequences(row []string, line int) error {
 		case s.cols.Sequence == "":
 			s.sequences = slices.Delete(s.sequences, i, i+1)
 		case text == "":
-			return s.log.fail(line, nil, s.cols.Sequence+" is empty", "every event needs its place in the sequence; "+passHint(s.cols.Sequence))
+			return s.log.fail(line, nil, s.cols.Sequence+" is empty", "every step needs its place in the sequence; "+passHint(s.cols.Sequence))
 		default:
 			return s.log.fail(line, nil, fmt.Sprintf("%s: %q is no place in a sequence", s.cols.Sequence, text),
 				"--sequence needs whole numbers, or texts of one length that sort, such as ULIDs")
@@ -193,7 +193,7 @@ func (s *tableSource) noteOrder(ties tallied) {
 		s.settling = s.header[q.at]
 	}
 	s.sequences = nil
-	option := fmt.Sprintf("--sequence %q orders the events by it", s.settling)
+	option := phrase(fmt.Sprintf("--sequence %q orders the events by it", s.settling))
 	if q.disagree.n > 0 {
 		say("%q puts %s into another order than the times (first in line %d): %s", s.settling, plural(q.disagree.n, "event", "events"), q.disagree.line, option)
 	}
@@ -203,7 +203,7 @@ func (s *tableSource) noteOrder(ties tallied) {
 	if ties.n == 0 {
 		return
 	}
-	same := fmt.Sprintf("%s the same time as the event before (first in line %d)", plural(ties.n, "event has", "events have"), ties.line)
+	same := phrase(fmt.Sprintf("%s the same time as the event before (first in line %d)", plural(ties.n, "event has", "events have"), ties.line))
 	if !s.inOrder {
 		same += ", and the file has the events in no order of time"
 	}

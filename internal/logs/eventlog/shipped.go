@@ -27,7 +27,7 @@ func (s *tableSource) unpackFirst(first []jsonrecords.Record) ([]jsonrecords.Rec
 		s.noteUnreadInner(field, outerPaths, innerPaths)
 		return first, nil
 	}
-	s.log.notes.say("reading the events from the JSON in %q", field)
+	s.log.notes.mention("reading the events from the JSON in %q", field)
 	s.json.packed = &field
 	kept := first[:0]
 	for _, r := range first {
@@ -123,7 +123,7 @@ func (s *tableSource) hiddenEvent(r record, caseAt int) error {
 	}
 	const remove = `jq -c '(.%s | strings) |= sub("^[^{]+(?=[{])"; "")' removes such prefixes`
 	field := *s.json.packed
-	return s.log.fail(r.line, nil, fmt.Sprintf("the event in the field %q has an unknown prefix before its JSON", field), fmt.Sprintf(remove, field))
+	return s.log.fail(r.line, nil, fmt.Sprintf("the step in the field %q has an unknown prefix before its JSON", field), fmt.Sprintf(remove, field))
 }
 
 // wrapperColumns returns the columns that a container runtime or a shipper has added to the fields of the program.

@@ -147,7 +147,7 @@ func (s *tableSource) readStates(name string) (err error) {
 	s.noteUnreadOldStates(name)
 	if at := s.oldStateOf(name); at != s.fromAt {
 		if s.fromAt, s.cols.FromState = at, raw(s.header, at); at >= 0 {
-			s.log.notes.say("reading the old state from %q; --from-state names another column, or none", s.cols.FromState)
+			s.log.notes.mention("reading the old state from %q; --from-state names another column, or none", s.cols.FromState)
 		}
 	}
 	return nil

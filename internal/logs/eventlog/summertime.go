@@ -84,7 +84,7 @@ func (r *repeatedHour) place(s *tableSource, b *byCase) {
 	if s.inOrder {
 		which = "the order of the file says which time is meant"
 	}
-	s.log.notes.say("%s in the hour that occurs twice when summer time ends (first in line %d): %s", plural(len(r.later), "event is", "events are"), r.line, which)
+	s.log.notes.say("%s in the hour that occurs twice when summer time ends (first in line %d): %s", plural(len(r.later), "event is", "events are"), r.line, phrase(which))
 	if !s.inOrder {
 		return
 	}

@@ -79,7 +79,7 @@ func TestSheetsRefused(t *testing.T) {
 		{"two times", "case,activity,start,end\n1,A,2026-03-02,2026-03-03\n", `and it may be "start", "end": name the right one with --timestamp`},
 		{"no activity", "case,time\n1,2026-03-02\n", `for the activity`},
 		{"no header", "7,order,2026-03-02 09:05\n7,pay,2026-03-13 14:00\n", "this line has a time, so the names of the columns may be missing"},
-		{"a column for each activity", "order_id,ordered_at,paid_at\n7,2026-03-02,2026-03-03\n8,2026-03-02,\n", "write a line for each event instead"},
+		{"a column for each activity", "order_id,ordered_at,paid_at\n7,2026-03-02,2026-03-03\n8,2026-03-02,\n", "write a line for each step instead"},
 		{"columns of a fixed width", "case id  activity  time\n7  order  2026-03-02\n", "name the character between them with --delimiter"},
 		{"two identifiers", "event_id,user_id,event,ts\n1,ann,login,1772442300\n2,ann,buy,1772442400\n", `it may be "event_id", "user_id"`},
 		{"the number of the row", "id,event,ts\n1,login,1772442300\n2,buy,1772442400\n", `found no column for the case`},

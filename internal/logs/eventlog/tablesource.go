@@ -147,7 +147,7 @@ func newTableSource(l *Log, t table) (*tableSource, error) {
 		s.header = s.header[:len(s.header)-1]
 	}
 	if at++; at < len(rows) && isRule(rows[at]) {
-		l.notes.say("the line of dashes below the header was passed over")
+		l.notes.mention("the line of dashes below the header was passed over")
 		at++
 	}
 	l.counts.pass(Header, at, s.sample[0].line)
@@ -169,11 +169,11 @@ func unpadded(header []string) []string {
 	return names
 }
 
-func plural(n int, one, many string) string {
+func plural(n int, one, many string) phrase {
 	if n == 1 {
-		return "1 " + one
+		return phrase("1 " + one)
 	}
-	return fmt.Sprintf("%d %s", n, many)
+	return phrase(fmt.Sprintf("%d %s", n, many))
 }
 
 func (s *tableSource) columns() Columns { return s.cols }
@@ -211,11 +211,11 @@ func (s *tableSource) readAll() error {
 	case len(s.cases) > 0:
 		return s.checkCases()
 	case len(s.whereAt) > 0:
-		return s.log.fail(0, ErrEmpty, "has no event that fits --where", "")
+		return s.log.fail(0, ErrEmpty, "has no step that fits --where", "")
 	case s.json != nil:
 		return s.log.fail(0, ErrEmpty, fmt.Sprintf("has no record with both %q and %q", s.cols.Case, s.cols.Activity), "--case and --activity name other columns")
 	}
-	return s.log.fail(0, ErrEmpty, "has a header but no events", "")
+	return s.log.fail(0, ErrEmpty, "has a header but no steps", "")
 }
 
 // run reads the whole table. Then it yields the cases, and frees the memory of each.

@@ -207,7 +207,7 @@ func (l *Log) chooseEntry(a *archive) (*zip.File, error) {
 		if logs[0].Flags&1 != 0 {
 			return nil, l.fail(0, nil, "is an archive with a password", "unpack it")
 		}
-		l.notes.say("reading %s from the archive", logs[0].Name)
+		l.notes.mention("reading %s from the archive", logs[0].Name)
 		return logs[0], nil
 	}
 	names := make([]string, 0, 5)

@@ -56,7 +56,7 @@ func (s *tableSource) findZones(rows [][]string) error {
 			s.log.notes.say("%q was not read, since --time-zone is given: add --zone-column %[1]q if it has the zones of the times", name)
 			return nil
 		}
-		s.log.notes.say("reading the zones of the times from %q; --zone-column names another column, or none", name)
+		s.log.notes.mention("reading the zones of the times from %q; --zone-column names another column, or none", name)
 	}
 	at, err := s.find("zone-column", name)
 	s.zones = &zoneColumn{at: at, known: map[string]uint16{"": 0}}
@@ -166,7 +166,7 @@ func (s *tableSource) readZone(text string, line int) uint16 {
 			return zone
 		}
 	}
-	s.log.notes.count(fmt.Sprintf("%s: a zone is not known, so its times were read as %s; %s", name, s.times.zone, advice), "", line)
+	s.log.notes.add(noteText{one: fmt.Sprintf("%s: a zone is not known, so its times were read as %s; %s", name, s.times.zone, advice)}, line)
 	return 0
 }
 

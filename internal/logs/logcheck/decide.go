@@ -49,7 +49,7 @@ func (r *Reading) stateColumn() (string, error) {
 		return "", uncertain("the column %q has states of %q, but some rows have nothing or an object there: --state %[1]q names the first such row, and --actions-only checks no states",
 			patchy, r.def.GetName())
 	}
-	return "", uncertain("the column %q has states of %q, but often not the one to which the action of the row leads: give --state %[1]q if it has the state after each event, or else --actions-only",
+	return "", uncertain("the column %q has states of %q, but often not the one to which the action of the row leads: give --state %[1]q if it has the state after each step, or else --actions-only",
 		doubtful[0], r.def.GetName())
 }
 
@@ -145,7 +145,7 @@ func (r *Reading) modeOfActivities(activities []string) (Mode, error) {
 	}
 	for _, action := range activities {
 		if t := r.forks[action]; t != nil {
-			return "", uncertain("in %q, the action %q leads from %q to several states: name the column of states with --state, or give --actions-only to check each case up to such an event",
+			return "", uncertain("in %q, the action %q leads from %q to several states: name the column of states with --state, or give --actions-only to check each instance up to such a step",
 				r.def.GetName(), action, t.GetFrom())
 		}
 	}

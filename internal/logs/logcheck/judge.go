@@ -76,6 +76,8 @@ type Result struct {
 	Early bool
 	// bare is that of its Plan.
 	bare bool
+	// steps counts the checked steps as a cluster does.
+	steps int64
 }
 
 // Judge checks cases, one at a time, in a shard of its own. It is not safe for concurrent use.
@@ -122,6 +124,7 @@ func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 		}
 		res.add(&p, s)
 	})
+	res.steps = p.countSteps(stored)
 	reached := 0
 	if stored > 0 {
 		reached = p.Reached(stored - 1)

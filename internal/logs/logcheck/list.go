@@ -52,12 +52,21 @@ func (s *Summary) keyOf(f *Finding) ledger.Key {
 	return k
 }
 
-// List returns the list of deviations that a cluster would have after the log, as far as its summary and its gates need it.
+// List returns the list of deviations that a cluster would have after the log, as far as its summary and its gates need it. Its
+// headline counts the events as steps, which is what programs expect.
 func (s *Summary) List() *spexv1.ListDeviationsResponse {
-	def, now, e := s.reading.def, time.Now(), s.Events
+	e := s.Events
+	return s.list(e.OK + e.New + e.Unclear + e.Forbidden)
+}
+
+// Headline sums up the list for people. It counts the beginnings too, as the numbers of steps in explanations do.
+func (s *Summary) Headline() string { return s.list(s.steps).GetSummary().GetHeadline() }
+
+func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
+	def, now := s.reading.def, time.Now()
 	f := triage.Findings{
 		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}}},
-		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(e.OK + e.New + e.Unclear + e.Forbidden), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
+		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(steps), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
 	}
 	if s.bare == s.Cases { // an adoption is no step
 		f.Checked[0].Steps = 0

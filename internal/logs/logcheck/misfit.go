@@ -14,7 +14,7 @@ import (
 
 // Misfit says why Continue has refused a case: which of its lines differs from the stored steps, and in what. show writes a time.
 func (r *Reading) Misfit(c eventlog.Case, h History, show func(time.Time) string) string {
-	const whole = "without times, the log must have the case from its beginning"
+	const whole = "without times, the log must have the instance from its beginning"
 	last := h.Last()
 	untimed := timeOf(last).IsZero() || c.Events[0].Time.IsZero()
 	name := func(action, state string, at time.Time) string {
@@ -70,7 +70,7 @@ func (r *Reading) Misfit(c eventlog.Case, h History, show func(time.Time) string
 	if untimed {
 		return whole
 	}
-	return fmt.Sprintf("up to the last one, %s, its events or their old states are not the stored ones", stored(last))
+	return fmt.Sprintf("up to the last one, %s, its steps or their old states are not the stored ones", stored(last))
 }
 
 // records reports whether a stored step is that of an event, whatever their data.

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // Plan is a case as an instance: its beginning, and requests that each store one step.
@@ -68,6 +69,19 @@ func (p *Plan) Data(i int) rules.Data {
 
 // Counts reports whether the conformance of the i-th step is that of its event. The first of two steps is forbidden, and so counts.
 func (p *Plan) Counts(i int) bool { return i == 0 || p.Steps[i-1].Event != p.Steps[i].Event }
+
+// countSteps returns how many of the first stored steps of an instance a cluster counts: also the beginning, but neither an adoption
+// nor an internal step.
+func (p *Plan) countSteps(stored int) int64 {
+	if stored == 0 {
+		return 0
+	}
+	n := oneIf(!p.Start.Adopted)
+	for _, s := range p.Steps[:stored-1] {
+		n += oneIf(s.Action != spec.Internal)
+	}
+	return n
+}
 
 // Reached returns how many events are done with once n steps are stored. Those among them without a step are ok, or Repeats.
 func (p *Plan) Reached(n int) int {

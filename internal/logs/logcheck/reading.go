@@ -172,7 +172,7 @@ func (r *Reading) Note() string {
 	case old != "" && !r.old:
 		return fmt.Sprintf("the old states in %q were not checked, since the steps are not read with the states of %q", old, r.def.GetName())
 	case len(unread) > 0 && r.opts.Mode == "" && r.log.Columns().State == "" && r.mode != StatesAlone && !r.discovered:
-		return fmt.Sprintf("the column %q was not read: if it has the state after each event, give --state %[1]q", unread[0])
+		return fmt.Sprintf("the column %q was not read: if it has the state after each step, give --state %[1]q", unread[0])
 	}
 	return ""
 }

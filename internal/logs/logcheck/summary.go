@@ -36,6 +36,8 @@ type Summary struct {
 	Groups    []*Group
 	Ungrouped int64
 
+	// steps is the sum of Result.steps.
+	steps int64
 	// bare counts the cases that are only adopted.
 	bare    int64
 	reading *Reading
@@ -94,6 +96,7 @@ func (res *Result) Tied() bool {
 
 func (s *Summary) add(res *Result) {
 	s.Cases, s.bare = s.Cases+1, s.bare+oneIf(res.bare)
+	s.steps += res.steps
 	s.Events.add(res.Events)
 	s.Repeats.Add(res.Repeats)
 	s.Adopted, s.Early, s.Tied = s.Adopted+oneIf(res.Adopted), s.Early+oneIf(res.Early), s.Tied+oneIf(res.Tied())

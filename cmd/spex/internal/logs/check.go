@@ -49,7 +49,10 @@ func newLogCheckCommand(a *cli.App) *cobra.Command {
 		Long: `Check an event log against a specification: its transitions, rules and deadlines. No server
 is needed, and the results are those of 'spex replay' in an empty cluster.
 
-The summary counts the cases that conform, and has each kind of deviation with one example.
+Each case of the log is an instance, and each event a step. The summary counts the instances
+that conform, and has each kind of deviation with one example. It names what was skipped or
+is in doubt; 'spex log info' shows how the file is read.
+
 --out writes every deviation, and what was not checked. A deviation that another order of
 equal times avoids is marked.
 
@@ -115,7 +118,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 		return asUsage(err)
 	}
 	out := c.toJSON(path, log, summary)
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { c.draw(w, p, &out, log) }); err != nil {
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { c.draw(w, p, &out, log, summary.Headline()) }); err != nil {
 		return err
 	}
 	c.note(a, log, summary)
@@ -224,7 +227,7 @@ func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error)
 func (c *logCheck) progress(log *eventlog.Log) string {
 	line := "reading"
 	if n := c.cases.Load(); n > 0 {
-		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "case"), cli.Plural(c.findings.Load(), "problem"))
+		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "instance"), cli.Plural(c.findings.Load(), "problem"))
 	}
 	if done, total := log.Progress(); done < total {
 		return cli.ProgressBar(done, total) + " " + line
@@ -234,19 +237,21 @@ func (c *logCheck) progress(log *eventlog.Log) string {
 
 // note writes what the reader of the summary must know besides.
 func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
-	logfile.PrintNotes(a, log)
+	for _, doubt := range log.Doubts() {
+		a.Notef("%s", doubt)
+	}
 	if note := c.reading.Note(); note != "" {
 		a.Notef("%s", note)
 	}
 	if c.reading.Learned() && c.reading.Mode() != logcheck.StatesAlone {
-		a.Notef("%s has no 'model: specification', so states may have any names: only the order of actions is checked, up to the first forbidden one of a case.", c.definition.GetName())
+		a.Notef("%s has no 'model: specification', so states may have any names: only the order of actions is checked, up to the first forbidden one of an instance.", c.definition.GetName())
 	}
 	c.clock.note(a, "")
 	c.values.warn(a, log, c.log, c.definition)
 	noteTies(a, s.Tied, log)
 	noteRepeats(a, c.reading, s.Repeats)
 	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
-		a.Notef("In %s the first event is one from the middle of a case. If cases began before the log, give --adopt.", cli.Plural(s.Early, "case"))
+		a.Notef("In %s the log begins with a step from the middle. If they began before the log, give --adopt.", cli.Plural(s.Early, "instance"))
 	}
 }
 
@@ -264,12 +269,12 @@ func (c *logCheck) outcome(s *logcheck.Summary) error {
 	list := s.List().GetSummary()
 	switch {
 	case s.Findings[logcheck.Refused] > 0:
-		return fmt.Errorf("%s could not be checked to the end", cli.Plural(s.Findings[logcheck.Refused], "case"))
+		return fmt.Errorf("%s could not be checked to the end", cli.Plural(s.Findings[logcheck.Refused], "instance"))
 	case list.GetFailing() > 0:
-		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "case"))
+		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "instance"))
 	}
 	if c.unchecked && c.clock.on() && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {
-		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "event"))
+		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "step"))
 	}
 	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)
 }

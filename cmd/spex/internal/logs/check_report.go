@@ -3,7 +3,6 @@ package logs
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
@@ -121,7 +120,7 @@ func (l *LogCheckJSON) limitsThatCannotFail() (rules []view.BlindSpotJSON) {
 	return rules
 }
 
-func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventlog.Log) {
+func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventlog.Log, headline string) {
 	style := cli.Good
 	if l.DeviatingCases > 0 {
 		style = cli.Bad
@@ -132,39 +131,33 @@ func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventl
 	if l.Cases == 1 {
 		verb = "conforms"
 	}
-	cli.Printf(w, "%s\n", p.Paint(style, fmt.Sprintf("%d of %s %s to %s", l.ConformingCases, cli.Plural(l.Cases, "case"), verb, l.Spec)))
+	cli.Printf(w, "%s\n", p.Paint(style, fmt.Sprintf("%d of %s %s to %s", l.ConformingCases, cli.Plural(l.Cases, "instance"), verb, l.Spec)))
 	drawFindingGroups(w, p, l, log.Counts().Unit)
 	cli.Println(w, "")
 	var pairs cli.Pairs
-	pairs.Add("summary", l.Summary.Headline)
-	pairs.Add("cases", joinCounts(count{l.ConformingCases, "conforming"}, count{l.DeviatingCases, "deviating"}, count{l.IncompleteCases, "not fully checked"}))
-	if l.AdoptedCases > 0 {
-		pairs.Add("adopted", cli.Plural(l.AdoptedCases, "case")+" that began before the log")
+	pairs.Add("summary", headline)
+	if l.IncompleteCases > 0 {
+		pairs.Add("instances", fmt.Sprintf("%d deviating, %d not fully checked", l.DeviatingCases, l.IncompleteCases))
 	}
-	n := l.Conformance
-	pairs.Add("events", joinCounts(count{n.OK, "ok"}, count{n.New, "new"}, count{n.Unclear, "unclear"}, count{n.Forbidden, "forbidden"}, count{l.UncheckedEvents, "not checked"}))
+	if l.AdoptedCases > 0 {
+		pairs.Add("adopted", cli.Plural(l.AdoptedCases, "instance")+" that began before the log; step 1 is the adoption, and is not counted")
+	}
+	if n := l.Conformance.Unclear; n > 0 {
+		pairs.Add("unclear", cli.Plural(n, "step"))
+	}
+	if l.UncheckedEvents > 0 {
+		pairs.Add("not checked", cli.Plural(l.UncheckedEvents, "step"))
+	}
 	if l.RepeatedStates > 0 {
 		pairs.Add("no step", cli.Plural(l.RepeatedStates, "row")+" with a repeated state")
 	}
-	pairs.Add("read as", c.reading.String())
-	pairs.Add("file", log.Counts().String())
-	pairs.Write(w, p)
-}
-
-type count struct {
-	n    int64
-	what string
-}
-
-// joinCounts lists the first count, and the others that are not 0.
-func joinCounts(counts ...count) string {
-	var parts []string
-	for i, c := range counts {
-		if i == 0 || c.n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", c.n, c.what))
-		}
+	if c.reading.Decided() { // log info has no specification, and cannot tell
+		pairs.Add("read as", c.reading.String())
 	}
-	return strings.Join(parts, ", ")
+	if counts := log.Counts(); counts.Skipped() {
+		pairs.Add("file", counts.String())
+	}
+	pairs.Write(w, p)
 }
 
 // drawFindingGroups writes the most frequent kinds of findings. unit is what a line of the file is called.
@@ -187,7 +180,7 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 	if deviates {
 		heading, style = "DEVIATION", cli.Bad
 	}
-	t, shown := cli.NewTable(heading, "COUNT", "CASES", "EXAMPLE"), 0
+	t, shown := cli.NewTable(heading, "COUNT", "INSTANCES", "EXAMPLE"), 0
 	t.Fit = p.Width
 	if !deviates {
 		for _, b := range l.limitsThatCannotFail() {
@@ -205,6 +198,9 @@ func drawGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, deviates bool, unit
 			continue
 		}
 		t.Row(cli.Cell{Text: g.caption, Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
+		if logcheck.Kind(g.Finding) == logcheck.Refused {
+			g.Reason = eventlog.Reword(g.Reason)
+		}
 		t.Note(g.Reason)
 		if g.Consequences > 0 {
 			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))

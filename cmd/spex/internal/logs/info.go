@@ -28,9 +28,9 @@ func newLogInfoCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "info LOG",
 		Short: "Show what an event log has, and how it is read",
-		Long: `Show what an event log has, and how it is read: cases, events and activities, the first
+		Long: `Show what an event log has, and how it is read: instances, steps and activities, the first
 and the last time, the columns, what became of each line, and the sequences of activities
-(variants) that most cases have in common.
+(variants) that most instances have in common.
 
 'spex spec discover' and 'spex replay' read logs in the same way, with the same flags.
 
@@ -113,13 +113,13 @@ func drawLog(w io.Writer, p cli.Painter, l *LogInfoJSON, counts eventlog.Counts)
 	t := cli.NewTable("LOG", l.File)
 	for _, row := range [][2]string{
 		{"read", counts.String()},
-		{"cases", fmt.Sprint(l.Cases)},
-		{"events", fmt.Sprint(l.Events)},
+		{"instances", fmt.Sprint(l.Cases)},
+		{"steps in the log", fmt.Sprint(l.Events)},
 		{"activities", fmt.Sprint(len(l.Activities))},
 		{"variants", fmt.Sprint(l.VariantCount)},
-		{"first event", cli.ShowTime(l.First.Time())},
-		{"last event", cli.ShowTime(l.Last.Time())},
-		{"case from", l.Columns.Case},
+		{"first step", cli.ShowTime(l.First.Time())},
+		{"last step", cli.ShowTime(l.Last.Time())},
+		{"instance from", l.Columns.Case},
 		{"activity from", l.Columns.Activity},
 		{"time from", l.Columns.Timestamp},
 		{"times are", l.TimeForm},
@@ -134,7 +134,7 @@ func drawLog(w io.Writer, p cli.Painter, l *LogInfoJSON, counts eventlog.Counts)
 	}
 	t.Write(w, p)
 	cli.Printf(w, "\n")
-	t = cli.NewTable("EVENTS", "ACTIVITY")
+	t = cli.NewTable("STEPS", "ACTIVITY")
 	const most = 20
 	for _, c := range l.Activities[:min(len(l.Activities), most)] {
 		t.Row(c.Events, c.Activity)
@@ -144,7 +144,7 @@ func drawLog(w io.Writer, p cli.Painter, l *LogInfoJSON, counts eventlog.Counts)
 	}
 	t.Write(w, p)
 	cli.Printf(w, "\n")
-	t = cli.NewTable("CASES", "SHARE", "VARIANT")
+	t = cli.NewTable("INSTANCES", "SHARE", "VARIANT")
 	t.Right[1] = true
 	covered := 0
 	for _, v := range l.Variants {
@@ -156,7 +156,7 @@ func drawLog(w io.Writer, p cli.Painter, l *LogInfoJSON, counts eventlog.Counts)
 		t.Row(v.Cases, fmt.Sprintf("%.1f%%", 100*float64(v.Cases)/float64(max(l.Cases, 1))), text)
 	}
 	if more := l.VariantCount - len(l.Variants); more > 0 {
-		t.Note(fmt.Sprintf("... and %d more for the other %s", more, cli.Plural(l.Cases-covered, "case")))
+		t.Note(fmt.Sprintf("... and %d more for the other %s", more, cli.Plural(l.Cases-covered, "instance")))
 	}
 	t.Write(w, p)
 }

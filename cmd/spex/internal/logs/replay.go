@@ -54,8 +54,8 @@ func NewReplayCommand(a *cli.App) *cobra.Command {
 		Long: `Feed an event log to the cluster: each case becomes an instance of the specification, and
 each of its events a step. 'spex log check' gives the same results without a server.
 
-The summary counts the events by conformance. It also has the timeouts, and for each rule
-the cases in which it was broken, overdue or unchecked.
+The summary counts the steps by conformance. It also has the timeouts, and for each rule
+the instances in which it was broken, overdue or unchecked.
 ` + stepsHelp + ` After the replay, only transition_timeout also passes
 by the clock of the cluster. To import instances that programs will continue, give --live:
 all their deadlines then pass by that clock, at once if they are in the past.
@@ -184,12 +184,12 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		a.Notef("%s", problem)
 	}
 	if hidden := r.problems.hidden(); hidden > 0 {
-		a.Notef("... and %s more", cli.Plural(hidden, "failed case"))
+		a.Notef("... and %s more", cli.Plural(hidden, "failed instance"))
 	}
 	if runErr != nil {
 		if out.Events > 0 {
 			a.Notef("%s of %s were replayed; run the same command again to continue: no step is recorded twice.",
-				cli.Plural(out.Events-out.Errors, "event"), cli.Plural(out.Cases, "case"))
+				cli.Plural(out.Events-out.Errors, "step"), cli.Plural(out.Cases, "instance"))
 		}
 		return runErr
 	}
@@ -207,31 +207,31 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		r.findings.noteTimeouts(a)
 	}
 	if n := r.gone.Load(); n > 0 {
-		a.Warnf("the summary lacks the rules and timeouts of %s that the cluster has deleted or pruned: replay with another --prefix", cli.Plural(n, "case"))
+		a.Warnf("the summary lacks the rules and timeouts of %s that the cluster has deleted or pruned: replay with another --prefix", cli.Plural(n, "instance"))
 	}
 	r.clock.note(a, " For instances that go on, replay with --live.")
 	r.values.warn(a, log, f.log, r.definition)
 	r.noteCases(a)
-	older := cli.Plural(r.unjudged, "case") + " of an earlier replay kept another version of the specification, which lacks rules or timeouts: replay with another --prefix"
+	older := cli.Plural(r.unjudged, "instance") + " of an earlier replay kept another version of the specification, which lacks rules or timeouts: replay with another --prefix"
 	if r.unjudged > 0 && !f.gates.Any() {
 		a.Warnf("%s", older)
 	}
 	if n := r.initDeviations.Load(); n > 0 {
-		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
+		a.Warnf("%s deviated too; beginnings are not among the steps in the log", cli.Plural(n, "beginning"))
 	}
 	switch {
 	case out.Errors > 0:
-		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
+		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "step"))
 	case f.gates.Any() && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s not judged yet: run the command again, or with another --prefix if the results are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
 	case f.gates.Unchecked && len(r.doubts.rivalled) > 0:
 		return cli.AnswerNo("not everything was checked: another column would change the result")
 	case f.gates.Unchecked && r.reading.ReadsTimes() && r.doubts.retimed.Load() > 0:
-		return cli.AnswerNo("not everything was checked: cases kept the times of an earlier replay")
+		return cli.AnswerNo("not everything was checked: instances kept the times of an earlier replay")
 	case f.gates.Any() && r.unjudged > 0:
 		return cli.AnswerNo("%s", older)
 	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
-		return cli.AnswerNo("nothing was checked: no event became a step")
+		return cli.AnswerNo("nothing was checked: the log has no step")
 	}
 	own := func(d *spexv1.DeviationInfo) bool {
 		switch {
@@ -260,8 +260,8 @@ func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed
 	number := view.CountCell[int64]
 	t := cli.NewTable("REPLAYED", specName)
 	t.Right[1] = true
-	t.Row("cases", r.Cases)
-	t.Row("events", r.Events)
+	t.Row("instances", r.Cases)
+	t.Row("steps in the log", r.Events)
 	t.Row("  ok", number(r.Conformance.OK, cli.Good))
 	t.Row("  new", number(r.Conformance.New, cli.Warn))
 	t.Row("  unclear", number(r.Conformance.Unclear, cli.Warn))
@@ -276,7 +276,7 @@ func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed
 	}
 	t.Row("retries", number(r.Retries, cli.Plain))
 	t.Row("seconds", fmt.Sprintf("%.2f", r.Seconds))
-	t.Row("events per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
+	t.Row("steps per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
 	t.Write(w, p)
 	drawReplayRules(w, p, r.Rules)
 }

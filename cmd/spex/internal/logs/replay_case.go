@@ -78,7 +78,7 @@ func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	defer r.done.Add(1)
 	former, err := ingest.FirstStored(ctx, r.client, c.FormerIDs)
 	if err != nil {
-		return fmt.Errorf("case %q: %w", c.ID, err)
+		return fmt.Errorf("instance %q: %w", c.ID, err)
 	}
 	c.ID = cmp.Or(former, c.ID)
 	run := caseRun{replayer: r}
@@ -93,7 +93,7 @@ func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 		return r.examine(ctx, &run)
 	}
 	if isTemporary(err) || errors.Is(err, client.ErrFeatureLevel) || ctx.Err() != nil {
-		return fmt.Errorf("case %q: %w", c.ID, err)
+		return fmt.Errorf("instance %q: %w", c.ID, err)
 	}
 	r.problems.add(run.problem(ctx, err))
 	return nil
@@ -145,7 +145,7 @@ func (r *replayer) readFindings(ctx context.Context, id string) error {
 	if err := r.findings.read(ctx, r.client, id); errors.Is(err, client.ErrInstanceNotFound) {
 		r.gone.Add(1)
 	} else if err != nil {
-		return fmt.Errorf("case %q: read the results of its rules: %w", id, err)
+		return fmt.Errorf("instance %q: read the results of its rules: %w", id, err)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (c *logClock) see(one eventlog.Case, first bool) error {
 	case !c.given:
 		c.end = c.latest()
 	case c.end.Before(c.earliest()):
-		return cli.Usagef("--until %s is before the first event of the log, at %s: give the time until which the log is complete", cli.ShowSecond(c.end), cli.ShowSecond(c.earliest()))
+		return cli.Usagef("--until %s is before the first step of the log, at %s: give the time until which the log is complete", cli.ShowSecond(c.end), cli.ShowSecond(c.earliest()))
 	}
 	for _, e := range one.Events {
 		if e.Time.IsZero() {
@@ -87,15 +87,15 @@ func (c *logClock) note(a *cli.App, more string) {
 	switch latest := c.latest(); {
 	case !latest.After(c.end):
 	case c.given:
-		a.Warnf("the log has events after --until, up to %s: deadlines in between may be missed unnoticed", cli.ShowSecond(latest))
+		a.Warnf("the log has steps after --until, up to %s: deadlines in between may be missed unnoticed", cli.ShowSecond(latest))
 	default:
-		a.Warnf("the end of the log was not known when its first cases were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
+		a.Warnf("the end of the log was not known when its first instances were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
 			latest.UTC().Format(time.RFC3339Nano))
 	}
 	if c.untimed > 0 {
-		a.Warnf("deadlines were not checked for %s: times are missing in the log, or --timestamp has to name their column", cli.Plural(c.untimed, "event"))
+		a.Warnf("deadlines were not checked for %s: times are missing in the log, or --timestamp has to name their column", cli.Plural(c.untimed, "step"))
 	}
 	if n := c.stepless.Load(); n > 0 {
-		a.Warnf("deadlines were not checked for %s without a new step, since the cluster is too old for that: upgrade all nodes", cli.Plural(n, "case"))
+		a.Warnf("deadlines were not checked for %s without a new step, since the cluster is too old for that: upgrade all nodes", cli.Plural(n, "instance"))
 	}
 }

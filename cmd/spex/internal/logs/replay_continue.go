@@ -17,7 +17,7 @@ var (
 	// errDoesNotFit means that a case can neither repeat nor continue the steps of its instance.
 	errDoesNotFit = errors.New("does not go on after the steps of its instance")
 	// errGoesOn means that a case needs --continue.
-	errGoesOn = errors.New("the case goes on after an earlier replay")
+	errGoesOn = errors.New("the instance goes on after an earlier replay")
 )
 
 // stored reads the instance of a case and its history. The history is empty if there is no such instance of the specification.
@@ -50,7 +50,7 @@ func (c *caseRun) resume(ctx context.Context) error {
 		return fmt.Errorf("%w: %s", errDoesNotFit, c.replayer.reading.Misfit(c.Case, history, cli.ShowTime))
 	}
 	if rival := c.replayer.reading.StoredWithOtherTimes(&plan, history); rival != nil {
-		return fmt.Errorf("%w: the event in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the event is new)",
+		return fmt.Errorf("%w: the step in line %d is stored with the time of the column %q: give %s (or --meta %[3]q, if the step is new)",
 			errDoesNotFit, c.Events[0].Line, rival.Column, rival.TimeOption)
 	}
 	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), last.GetState()
@@ -122,7 +122,7 @@ func (r *replayer) expireOthers(ctx context.Context, prefix string) error {
 	feed := func(ctx context.Context, queue chan<- *client.Instance) error {
 		for in, err := range r.client.List(ctx, client.ListFilter{Spec: r.spec}) {
 			if err != nil && ctx.Err() == nil {
-				return fmt.Errorf("look for the deadlines of earlier cases: %w", err)
+				return fmt.Errorf("look for the deadlines of earlier instances: %w", err)
 			}
 			if !r.played[in.GetId()] && strings.HasPrefix(in.GetId(), prefix) && r.mayBeDue(in) {
 				queue <- in

@@ -134,7 +134,7 @@ func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
 	}
 	noteTies(a, r.doubts.tied, log)
 	for _, why := range slices.Sorted(maps.Keys(r.doubts.rivalled)) {
-		a.Warnf("%s not checked: %s", cli.Plural(r.doubts.rivalled[why], "case"), why)
+		a.Warnf("%s not checked: %s", cli.Plural(r.doubts.rivalled[why], "instance"), why)
 	}
 	noteRepeats(a, r.reading, r.repeats.get())
 }
@@ -142,15 +142,15 @@ func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
 // noteCases tells about the cases that did not begin in this log.
 func (r *replayer) noteCases(a *cli.App) {
 	if n := r.adopted.Load(); n > 0 {
-		a.Notef("adopted %s that began before the log", cli.Plural(n, "case"))
+		a.Notef("adopted %s that began before the log", cli.Plural(n, "instance"))
 	}
 	if n := r.repeated.Load(); n > 0 {
-		a.Notef("the instances had %s already: none is stored twice", cli.Plural(n, "event"))
+		a.Notef("the instances had %s already: none is stored twice", cli.Plural(n, "step"))
 	}
 	if n := r.shifted.Load(); n > 0 {
-		a.Warnf("nothing was stored for %s with the steps of an earlier replay at later times: if these are new events, give --continue", cli.Plural(n, "case"))
+		a.Warnf("nothing was stored for %s with the steps of an earlier replay at later times: if these are new steps, give --continue", cli.Plural(n, "instance"))
 	}
 	if n := r.doubts.retimed.Load(); n > 0 {
-		a.Warnf("%s kept the times of an earlier replay, which differ from those of this log: to check these times, replay with another --prefix", cli.Plural(n, "case"))
+		a.Warnf("%s kept the times of an earlier replay, which differ from those of this log: to check these times, replay with another --prefix", cli.Plural(n, "instance"))
 	}
 }

@@ -17,31 +17,31 @@ func (c *caseRun) problem(ctx context.Context, err error) string {
 	reused := errors.Is(err, client.ErrRequestIDReused)
 	switch {
 	case c.later:
-		return fmt.Sprintf("case %q (from line %d) goes on after an earlier replay: give --continue to add its new events; if it is another case, %s", c.ID, c.Events[0].Line, c.wayOut())
+		return fmt.Sprintf("instance %q (from line %d) goes on after an earlier replay: give --continue to add its new steps; if it is another instance, %s", c.ID, c.Events[0].Line, c.wayOut())
 	case errors.Is(err, errDoesNotFit):
-		return fmt.Sprintf("case %q %v; %s", c.ID, err, c.wayOut())
+		return fmt.Sprintf("instance %q %v; %s", c.ID, err, c.wayOut())
 	case !c.begun || c.recorded == len(c.Steps):
 		if reused {
-			return fmt.Sprintf("case %q was replayed before with another initial state or other metadata%s; %s", c.ID, c.beginLine(), c.wayOut())
+			return fmt.Sprintf("instance %q was replayed before with another initial state or other metadata%s; %s", c.ID, c.beginLine(), c.wayOut())
 		}
 		hint := ""
 		if errors.Is(err, client.ErrInstanceInUse) {
 			hint = "; use --prefix to give the instances of this log other ids"
 		}
-		return fmt.Sprintf("case %q stopped at its initialisation%s: %v%s", c.ID, c.beginLine(), err, hint)
+		return fmt.Sprintf("instance %q stopped at its initialisation%s: %v%s", c.ID, c.beginLine(), err, hint)
 	}
-	event := fmt.Sprintf("event %d (line %d)", c.Steps[c.recorded].Event+1, c.EventOf(c.recorded).Line)
+	step := fmt.Sprintf("step %d (line %d)", c.Seq(c.recorded), c.EventOf(c.recorded).Line)
 	difference := ""
 	if reused || errors.Is(err, client.ErrSequenceMismatch) {
 		difference = c.difference(ctx, reused)
 	}
 	switch {
 	case reused:
-		return fmt.Sprintf("case %q was replayed before with another %s%s; %s", c.ID, event, difference, c.wayOut())
+		return fmt.Sprintf("instance %q was replayed before with another %s%s; %s", c.ID, step, difference, c.wayOut())
 	case difference != "":
-		return fmt.Sprintf("case %q already has another %s%s; %s", c.ID, event, difference, c.wayOut())
+		return fmt.Sprintf("instance %q already has another %s%s; %s", c.ID, step, difference, c.wayOut())
 	}
-	return fmt.Sprintf("case %q stopped at %s: %v", c.ID, event, err)
+	return fmt.Sprintf("instance %q stopped at %s: %v", c.ID, step, err)
 }
 
 // beginLine names the line of the event that says how the case began, if there is one.

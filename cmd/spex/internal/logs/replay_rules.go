@@ -134,7 +134,7 @@ func (f *replayFindings) noteTimeouts(a *cli.App) {
 		a.Notef("... and %s", cli.Plural(hidden, "more timeout"))
 	}
 	if f.cut > 0 {
-		a.Warnf("the summary lacks the timeouts early in %s with more steps than history_limit: see 'spex watch --from oldest --kind timeout'", cli.Plural(f.cut, "case"))
+		a.Warnf("the summary lacks the timeouts early in %s with more steps than history_limit: see 'spex watch --from oldest --kind timeout'", cli.Plural(f.cut, "instance"))
 	}
 }
 
@@ -142,7 +142,7 @@ func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
 	if len(rules) == 0 {
 		return
 	}
-	t := cli.NewTable("CASES BY RULE", "BROKEN", "OVERDUE", "UNCHECKED")
+	t := cli.NewTable("INSTANCES BY RULE", "BROKEN", "OVERDUE", "UNCHECKED")
 	t.Fit, t.Right[1], t.Right[2], t.Right[3] = p.Width, true, true, true
 	for _, r := range rules {
 		t.Row(r.Name, view.CountCell(r.Broken, cli.Bad), view.CountCell(r.Overdue, cli.Bad), view.CountCell(r.Unchecked, cli.Warn))

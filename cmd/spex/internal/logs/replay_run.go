@@ -196,9 +196,9 @@ func (r *replayer) summary(took time.Duration) ReplayJSON {
 // progress returns the line that a terminal shows while the replay runs.
 func (r *replayer) progress(took time.Duration) string {
 	played := r.ok.Load() + r.still.Load() + r.not.Load() + r.pending.size()
-	line := fmt.Sprintf("%d cases, %d events", r.done.Load(), played)
+	line := fmt.Sprintf("%d instances, %d steps", r.done.Load(), played)
 	if total := r.cases.Load(); r.fed.Load() && total > 0 {
-		line = fmt.Sprintf("%s %d of %d cases, %d events", cli.ProgressBar(r.done.Load(), total), r.done.Load(), total, played)
+		line = fmt.Sprintf("%s %d of %d instances, %d steps", cli.ProgressBar(r.done.Load(), total), r.done.Load(), total, played)
 	}
 	if s := took.Seconds(); s > 0 {
 		line += fmt.Sprintf(", %.0f/s", float64(played)/s)

@@ -91,13 +91,13 @@ func asUsage(err error) error {
 
 // noteTies says how many cases have a deviation that depends on the order of equal times.
 func noteTies(a *cli.App, cases int64, log *eventlog.Log) {
-	const what = "deviations in %s depend on the order of events with equal times: "
+	const what = "deviations in %s depend on the order of steps with equal times: "
 	switch column := log.SequenceColumn(); {
 	case cases == 0:
 	case column != "":
-		a.Warnf(what+"--sequence %s would settle it", cli.Plural(cases, "case"), view.ShellWord(column))
+		a.Warnf(what+"--sequence %s would settle it", cli.Plural(cases, "instance"), view.ShellWord(column))
 	default:
-		a.Warnf(what+"export a column that numbers the events, and name it with --sequence", cli.Plural(cases, "case"))
+		a.Warnf(what+"export a column that numbers the steps, and name it with --sequence", cli.Plural(cases, "instance"))
 	}
 }
 
@@ -133,12 +133,12 @@ func (v *seenValues) warn(a *cli.App, log *eventlog.Log, f logfile.Flags, defini
 	}
 	for _, given := range f.Meta {
 		if !v.meta[logfile.MetaColumn(given).Name()] {
-			a.Warnf("no case has a value for --meta %s", given)
+			a.Warnf("no instance has a value for --meta %s", given)
 		}
 	}
 	for _, given := range f.Data {
 		if !v.data[logfile.MetaColumn(given).Name()] {
-			a.Warnf("no event has a value for --data %s", given)
+			a.Warnf("no step has a value for --data %s", given)
 		}
 	}
 	for _, field := range logcheck.Fields(definition) {
