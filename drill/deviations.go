@@ -21,6 +21,8 @@ type Deviation struct {
 	// What describes what the instance did. Why explains why that is a deviation, and may
 	// be empty.
 	What, Why string
+	// Title is the title in the list of deviations. If it is set, a report for people shows it in place of What.
+	Title string
 }
 
 // MaxDeviations is how many deviations of each window are kept. The others are only counted.

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -69,7 +70,7 @@ func (f Found) write(b *strings.Builder) {
 		if i == maxShown {
 			break
 		}
-		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(d.What))
+		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(cmp.Or(d.Title, d.What)))
 		if !told[d.Why] {
 			fmt.Fprintf(b, "      %s\n", termtext.Visible(d.Why))
 			told[d.Why] = true

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -174,7 +175,7 @@ func completeDeviationIDs(ctx context.Context, c *client.Client, _ []string, wor
 	resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, Limit: maxCompletions, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 	for _, d := range resp.GetList() {
 		if strings.HasPrefix(d.GetId(), word) {
-			about := cli.Sprintf("%s: %s", d.GetState(), view.DeviationTitle(d))
+			about := cli.Sprintf("%s: %s", d.GetState(), triage.Caption(d))
 			found = append(found, cobra.CompletionWithDesc(d.GetId(), string(about)))
 		}
 	}

@@ -124,7 +124,7 @@ func logEndSession(s session) {
 	s.write("log.xes", first+event("settle", "02")+rest)
 	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 0, "settled-soon 0 0 0")
 	s.says("deviations --fail-on-deviation", 0, "!settled-soon")
-	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, `rule "settled-soon" is overdue, due 2015-03-03`, `takes back rule "settled-soon" is overdue`)
+	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, `rule "settled-soon" is overdue`, "2015-03-03", `takes back rule "settled-soon" is overdue`)
 }
 
 func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/text/steptext"
+	"github.com/spexio/spex/internal/text/wording"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -65,11 +65,9 @@ func (f Findings) mentions(d *spexv1.DeviationInfo, words []string) bool {
 	if len(words) == 0 {
 		return true
 	}
-	describe(d)
-	texts := []string{d.Spec, d.Kind, d.Title, f.Specs[d.Spec].descriptionOf(d), d.GetTriage().GetOwner(), d.GetTriage().GetNote()}
-	if t := d.Transition; d.Kind == Step {
-		texts = append(texts, d.Conformance, steptext.Transition(t.GetFrom(), t.GetAction(), t.GetTo()))
-	}
+	description := f.Specs[d.Spec].descriptionOf(d.Rule, d.SpecVersion)
+	d.RuleTitle = wording.Title(description)
+	texts := []string{d.Spec, d.Kind, d.Rule, Caption(d), description, d.GetTriage().GetOwner(), d.GetTriage().GetNote()}
 	text := strings.ToLower(strings.Join(texts, " "))
 	for _, word := range words {
 		word = strings.Trim(word, `:"→…`) // people paste titles as they see them

@@ -97,7 +97,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
 	for _, d := range list {
 		describe(d)
-		d.RuleTitle = wording.Title(f.Specs[d.Spec].descriptionOf(d))
+		d.RuleTitle = f.Specs[d.Spec].RuleTitle(d.Rule, d.SpecVersion)
 		f.adviseRollout(d)
 		f.hideRowSteps(d)
 		ForUsers(d)

@@ -18,20 +18,20 @@ func sameRule(a, b *typesv1.Rule) bool {
 		slices.Equal(a.GetForEvery(), b.GetForEvery())
 }
 
-// descriptionOf returns the description of a deviation's rule, or "". The newest wording counts, unless the rule itself has changed
-// since the deviation last happened. If that version is retired, nothing tells of a change.
-func (s Spec) descriptionOf(d *spexv1.DeviationInfo) string {
-	if d.Rule == "" {
+// descriptionOf returns the description of a rule that was last violated in a version, or "". The newest wording counts, unless the rule
+// itself has changed since. If that version is retired, nothing tells of a change.
+func (s Spec) descriptionOf(rule string, version uint64) string {
+	if rule == "" {
 		return ""
 	}
 	var violated *typesv1.Rule
 	for _, v := range s.Versions {
-		if v.Number == d.SpecVersion {
-			violated = v.rule(d.Rule)
+		if v.Number == version {
+			violated = v.rule(rule)
 		}
 	}
 	for _, v := range s.Versions {
-		r := v.rule(d.Rule)
+		r := v.rule(rule)
 		if r != nil && (violated == nil || sameRule(r, violated)) {
 			return r.GetDescription()
 		}
@@ -41,7 +41,7 @@ func (s Spec) descriptionOf(d *spexv1.DeviationInfo) string {
 
 // RuleTitle returns the title that the list gives a rule which was last violated in a version, or "".
 func (s Spec) RuleTitle(rule string, version uint64) string {
-	return wording.Title(s.descriptionOf(&spexv1.DeviationInfo{Rule: rule, SpecVersion: version}))
+	return wording.Title(s.descriptionOf(rule, version))
 }
 
 // rule returns the rule with a name, or nil.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -119,7 +118,7 @@ func (a *Acceptance) checkMarked(ctx context.Context, id string) error {
 				if !isExcused {
 					continue
 				}
-				what := fmt.Sprintf("%s (%s)", d.GetId(), view.DeviationTitle(d))
+				what := fmt.Sprintf("%s (%s)", d.GetId(), triage.Caption(d))
 				if r.Instance != nil {
 					what += " for " + r.GetId()
 				}

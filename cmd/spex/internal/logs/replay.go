@@ -129,7 +129,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		// Without this check, an unknown specification would fail every case.
 		definition, version, err := c.GetSpecification(ctx, f.spec, 0)
 		if err != nil && f.fileHint() != "" && ctx.Err() == nil {
-			return cli.Usagef("%s%s", a.Describe(err), f.fileHint())
+			return cli.Usagef("cannot read the specification %q from a cluster%s", f.spec, f.fileHint())
 		} else if err != nil {
 			return err
 		}

@@ -24,11 +24,10 @@ func (c *caseRun) problem(ctx context.Context, err error) string {
 		if reused {
 			return fmt.Sprintf("instance %q was replayed before with another initial state or other metadata%s; %s", c.ID, c.beginLine(), c.wayOut())
 		}
-		hint := ""
 		if errors.Is(err, client.ErrInstanceInUse) {
-			hint = "; use --prefix to give the instances of this log other ids"
+			return fmt.Sprintf("the identifier %q is in use by another instance%s; %s", c.ID, c.beginLine(), c.wayOut())
 		}
-		return fmt.Sprintf("instance %q stopped at its initialisation%s: %v%s", c.ID, c.beginLine(), err, hint)
+		return fmt.Sprintf("instance %q stopped at its initialisation%s: %v", c.ID, c.beginLine(), err)
 	}
 	step := fmt.Sprintf("step %d (line %d)", c.Seq(c.recorded), c.EventOf(c.recorded).Line)
 	difference := ""

@@ -317,7 +317,7 @@ func markDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 			cli.Printf(w, "%s is %s: %s\n", b.GetId(), b.GetState(), b.GetText())
 		}
 		for _, d := range resp.GetDeviations() {
-			cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
+			cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), triage.Caption(d))
 			if req.GetAssign() || req.GetRelease() != "" {
 				cli.Printf(w, "  %s\n", cmp.Or(view.ShowTriage(d), "it has no owner"))
 			}

@@ -19,7 +19,7 @@ import (
 // drawDeviation writes one deviation with its course and its newest instances. diagnosis may be nil. changes is the
 // result of changesOf.
 func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse, diagnosis *spexv1.DiagnoseResponse, changes map[*spexv1.Occurrence]string) {
-	cli.Printf(w, "%s  %s  %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
+	cli.Printf(w, "%s  %s  %s\n", d.GetId(), d.GetState(), triage.Caption(d))
 	rules := versionsOfRule(d, resp)
 	if rest := afterTitle(d.GetRuleTitle(), rules); rest != "" {
 		cli.Printf(w, "  %s\n", rest)

@@ -297,7 +297,7 @@ func (r *falseAlarm) draw(w io.Writer, p cli.Painter) {
 	}
 	if out.Fixed {
 		for _, d := range r.deviations {
-			cli.Printf(w, "%s is fixed: %s\n", d.GetId(), view.DeviationTitle(d))
+			cli.Printf(w, "%s is fixed: %s\n", d.GetId(), triage.Caption(d))
 		}
 	}
 }

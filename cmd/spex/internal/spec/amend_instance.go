@@ -217,6 +217,6 @@ func (r *rightInstance) draw(w io.Writer, p cli.Painter) {
 		if len(o.Remaining) > 0 {
 			others = fmt.Sprintf(", for %s such as %s", cli.Plural(len(o.Remaining), "other instance"), o.Remaining[0])
 		}
-		cli.Printf(w, "%s %s %s%s: %s\n", o.ID, verb, o.State, others, view.DeviationTitle(r.Accepted[i]))
+		cli.Printf(w, "%s %s %s%s: %s\n", o.ID, verb, o.State, others, triage.Caption(r.Accepted[i]))
 	}
 }

@@ -26,7 +26,7 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		t := cli.NewTable(header...)
 		t.Fit = p.Width
 		for _, d := range resp.GetList() {
-			row := []any{DeviationTitle(d), d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
+			row := []any{triage.Caption(d), d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
 			if !showSpec {
 				row = slices.Delete(row, 4, 5)
 			}
@@ -44,9 +44,6 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 	drawBlindSpots(w, p, resp)
 	cli.Println(w, Headline(resp))
 }
-
-// DeviationTitle returns the title of a deviation for people.
-func DeviationTitle(d *spexv1.DeviationInfo) string { return triage.Caption(d) }
 
 func showLast(d *spexv1.DeviationInfo) string {
 	if d.GetLastTime() == nil {

@@ -104,8 +104,6 @@ func (f RuleFindingJSON) Describe() (string, cli.Style) {
 		return f.Rule + " at " + f.Action, cli.Warn
 	case f.Withdrawn:
 		return "takes back " + f.caption, cli.Good
-	case f.Kind == KindName(client.ReportRuleOverdue):
-		return f.caption + ", due " + cli.ShowSecond(f.Deadline.Time()), cli.Bad
 	}
 	return f.caption, cli.Bad
 }

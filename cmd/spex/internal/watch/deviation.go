@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/text/steptext"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -21,6 +22,7 @@ func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 			return drill.Deviation{
 				Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Seq: r.GetSeq(), ID: r.GetDeviationId(), Kind: view.KindName(r.GetKind()),
 				What: fmt.Sprintf("rule %s: %s", rule, strings.TrimPrefix(view.KindName(r.GetKind()), "rule_")), Why: r.GetExplanation(),
+				Title: triage.FindingCaption(r.GetFinding()),
 			}, true
 		}
 		e := reportToEvent(r)
@@ -29,6 +31,7 @@ func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 		}
 		return drill.Deviation{
 			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.releasedWhat(), Why: e.Explanation,
+			Title: e.caption(),
 		}, true
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -130,7 +129,7 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	case e.Conformance != "":
 		what, style = e.caption(), view.ConformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
-		what, style = fmt.Sprintf("%s, due %s", e.caption(), cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
+		what, style = e.caption(), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
 		what, style = e.caption(), cli.Bad
 	case e.Mode != nil && *e.Mode == "sealed" && e.ModeRevision == 1: // nothing was learned, as with model: specification
