@@ -26,8 +26,15 @@ export function duration(ms) {
 }
 
 const today = t => new Date(t).toDateString() === new Date().toDateString();
-export const date = t => new Date(t).toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year: 'numeric' });
-export const clock = t => new Date(t).toLocaleTimeString('en-GB');
+
+/** A long list needs thousands of times, and toLocaleString makes its format anew for each. @type {(options: object) => (t: string | number) => string} */
+function formatter(options) {
+  const format = new Intl.DateTimeFormat('en-GB', options);
+  return t => Number.isNaN(new Date(t).getTime()) ? '' : format.format(new Date(t));
+}
+
+export const date = formatter({ day: 'numeric', month: 'short', year: 'numeric' });
+export const clock = formatter({ timeStyle: 'medium' });
 export const moment = t => today(t) ? clock(t) : `${date(t)} ${clock(t).slice(0, 5)}`;
 
 function since(t) {

@@ -110,6 +110,7 @@ async function load() {
     }
     shown = address;
     trouble();
+    document.body.classList.remove('signed-out');
     main.classList.remove('stale');
     show();
     if (fresh && params.query.step) byId(`step-${params.query.step}`)?.scrollIntoView({ block: 'center' });
@@ -150,11 +151,12 @@ function askForToken({ status, message }) {
   const help = h('p.quiet', 'An administrator makes a token with ', h('code', 'spex token create'), '.');
   data = null;
   live.admit(false);
+  document.body.classList.toggle('signed-out', status === 401);
   trouble();
   byId('notice').hidden = true;
   document.title = `${title} · Spex`;
   main.classList.remove('stale');
-  main.replaceChildren(h(`section.entrance${status === 401 ? '.unknown-caller' : ''}`, h('h1', title), form, help));
+  main.replaceChildren(h('section.entrance', h('h1', title), form, help));
   form.elements.token.focus();
 }
 
