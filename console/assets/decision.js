@@ -4,12 +4,13 @@ import { h, name } from './dom.js';
 import { api } from './api.js';
 import { count } from './format.js';
 import { sentence } from './parts.js';
-import { callerName } from './session.js';
 
-const lastOwner = { get: () => localStorage.getItem('spex-owner') || '', set: v => localStorage.setItem('spex-owner', v) };
 const field = (label, control) => h('label', null, h('span', null, label), control);
 const button = (text, onclick, look = '') => h(`button${look}`, { type: 'button', onclick }, text);
 const reload = () => dispatchEvent(new Event('spex:again'));
+
+/** The local day of a time, as a field for dates takes it. @type {(time: string) => string} */
+const dayOf = time => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
 
 const effects = { fixed: 'If it happens again, it is back.', known: 'It is still counted, and fails no gate.', open: '' };
 
@@ -56,49 +57,66 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     marked = null;
     answer.replaceChildren(h(`div.${kind}`, null, text));
   };
-  const succeeded = (ids, ...text) => {
-    if (done) done(h('span', text), ids.length);
-    else say('done', text);
-    reload();
-  };
   const note = h('textarea', { rows: d ? 2 : 1, maxlength: 1000, name: 'note' });
-  const owner = h('input', { maxlength: 250, autocomplete: 'name', name: 'owner', value: d && (d.triage?.owner || lastOwner.get() || callerName()) });
+  const owner = h('input', { maxlength: 250, autocomplete: 'off', name: 'owner', pattern: '.*\\S.*' });
   const until = h('input', { type: 'date', name: 'until' });
   const release = h('input', { maxlength: 128, name: 'release', placeholder: 'optional' });
+  const edited = control => control.value !== control.defaultValue;
+  let storedEnd;
+  // follow makes the fields show what is stored, unless somebody has typed into them.
+  const follow = ({ state, triage }) => {
+    const known = state === 'known' ? triage : null;
+    storedEnd = known?.until ?? undefined;
+    for (const [control, stored] of [[owner, triage?.owner], [note, known?.note], [until, storedEnd && dayOf(storedEnd)]]) {
+      const untouched = !edited(control);
+      control.defaultValue = stored ?? '';
+      if (untouched && edited(control)) control.value = control.defaultValue;
+    }
+  };
   const filled = (required, ownerRequired = required) => {
     note.required = required;
     owner.required = ownerRequired;
-    owner.value = owner.value.trim();
     if (!form.reportValidity()) return null;
-    if (d) lastOwner.set(owner.value);
-    return { owner: owner.value, note: note.value.trim(), until: until.value ? new Date(`${until.value}T23:59:59`).toISOString() : undefined };
+    const chosenEnd = until.value ? new Date(`${until.value}T23:59:59`).toISOString() : undefined;
+    return { owner: owner.value.trim(), note: note.value.trim(), until: edited(until) ? chosenEnd : storedEnd };
+  };
+  // send returns the first deviation as it is afterwards, or nothing after a failure.
+  const send = async (request, failure) => {
+    try {
+      const result = await api.mark(request);
+      const [first] = [...result.deviations, ...result.blind_spots || []];
+      if (d && first) follow(first);
+      reload();
+      return first ?? {};
+    } catch (problem) {
+      say('violates', h('b', null, failure), name(sentence(problem.message)));
+    }
   };
   const mark = async state => {
     const given = filled(state === 'known');
     if (!given) return;
     const ids = selected();
-    try {
-      const fixedIn = state === 'fixed' && release.value.trim() || undefined;
-      const result = await api.mark({ ...given, ids, state, keep_owners: d ? undefined : true, release: fixedIn, until: state === 'known' ? given.until : undefined });
-      const effect = fixedIn ? 'If it happens in that release or a later one, it is back.' : effects[state];
-      succeeded(ids, `Marked as ${state}. `, d && effect);
-      [marked] = [...result.deviations, ...result.blind_spots || []];
-      note.value = until.value = release.value = '';
-    } catch (problem) {
-      say('violates', h('b', null, 'Not marked. '), name(sentence(problem.message)));
-    }
+    // What nobody has typed belongs to the last decision, and a colleague may have changed the owner since.
+    const typed = { owner: edited(owner) ? given.owner : '', note: edited(note) ? given.note : '', keep_owners: true };
+    const fixedIn = state === 'fixed' && release.value.trim() || undefined;
+    const result = await send({ ...(state === 'known' ? given : typed), ids, state, release: fixedIn }, 'Not marked. ');
+    if (!result) return;
+    form.reset();
+    say('done', `Marked as ${state}. ${fixedIn ? 'If it happens in that release or a later one, it is back.' : effects[state]}`);
+    marked = result;
+    done?.(name(`Marked as ${state}.`), ids.length);
   };
   const assignTo = async to => {
     const ids = selected();
-    try {
-      await api.mark({ ids, assign: true, owner: to });
-      succeeded(ids, to ? ['Assigned to ', name(to), '.'] : 'The owner is removed.');
-    } catch (problem) {
-      say('violates', h('b', null, 'Not assigned. '), name(sentence(problem.message)));
-    }
+    const result = await send({ ids, assign: true, owner: to }, 'Not assigned. ');
+    if (!result) return;
+    const text = to ? `Assigned to ${to}.` : 'The owner is removed.';
+    owner.value = to;
+    say('done', name(text), edited(note) ? ' To store the note, choose a mark.' : null);
+    if (!edited(note)) done?.(name(text), ids.length);
   };
   const assign = () => {
-    const given = filled(false, !d); // an empty field must not take the owners from a hundred lines
+    const given = filled(false, true);
     if (!given) return;
     owner.blur(); // the shortcuts work again
     assignTo(given.owner);
@@ -110,11 +128,14 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     h('div.with-button', null, field('Owner', owner), button('Assign', assign)), field('Note', note),
     h('div.pair', null, d?.marks ? null : field('Fixed in release', release), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
     h('div.buttons', null, !d?.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null, button('Mark as known', () => mark('known')), button('Mark as open', () => mark('open')),
-      d ? null : button('Unassign', () => assignTo(''))),
+      button('Unassign', () => assignTo(''), '.plain')),
     acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);
   form.onreset = () => answer.replaceChildren();
   form.deviation = d;
-  form.adopt = ({ deviation: now }) => { // the answer goes when its state does
+  if (d) follow(d);
+  form.adopt = ({ deviation: now }) => {
+    follow(now);
+    // The answer goes when its state does.
     if (marked && now.state !== marked.state && Date.parse(now.triage?.time) >= Date.parse(marked.triage?.time)) answer.replaceChildren();
   };
   return form;

@@ -53,7 +53,10 @@ function enter(selector) {
 }
 
 /** @type {() => void} */
-const select = () => find('tr:focus-within input.pick')?.click();
+function select() {
+  if (find('input.pick') && !focusedRow()) move(1);
+  find('tr:focus-within input.pick')?.click();
+}
 
 /** Goes to a control of the form, for the selected lines or else the current one. @type {(control: string) => void} */
 function triage(control) {
@@ -67,7 +70,10 @@ function dismiss() {
   clearSelection();
 }
 
-/** @type {[key: string, meaning: string, act?: () => void][]} */
+/**
+ * No letter leads to a button or to all lines: a name that is typed outside its field, and Enter, must not mark anything.
+ * @type {[key: string, meaning: string, act?: () => void][]}
+ */
 const shortcuts = [
   ['f', 'search the list', () => enter('#search, input.filter')],
   ['j', 'next line', () => move(1)],
@@ -75,9 +81,9 @@ const shortcuts = [
   ['Enter', 'open the line'],
   ['u', 'back to the list', () => location.assign(listLink())],
   ['x', 'select the line', select],
-  ['a', 'select all lines', selectAll],
+  ['*', 'select all lines', selectAll],
   ['o', 'assign an owner', () => triage('[name=owner]')],
-  ['m', 'go to the buttons that mark', () => triage('.buttons button')],
+  ['!', 'go to the buttons that mark', () => triage('.buttons button')],
   ['Escape', 'leave a field, or select nothing', dismiss],
   ['/', 'find an instance', () => enter('#query')],
   ['g', 'then d, s, i or c: deviations, specifications, instances, cluster'],

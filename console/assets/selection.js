@@ -1,7 +1,7 @@
 // @ts-check
 // Several lines of the list, and one decision for all of them.
 //
-// The ticked boxes are the selection. So a line that leaves the list leaves the selection too, and nobody marks what is not shown.
+// The ticked boxes are the selection. So a line that a filter removes leaves the selection too, and nobody marks what is not shown.
 
 import { triageForm } from './decision.js';
 import { h } from './dom.js';
@@ -35,6 +35,17 @@ export const clearSelection = () => set(boxes(), false);
 /** Selects all lines, or none if no more can be selected. @type {() => void} */
 export const selectAll = () => set(boxes(), ticked().length < Math.min(most, boxes().length));
 
+/** @type {{view: string, list: Deviation[]}} */
+let shown = { view: '', list: [] };
+
+/** Returns the lines to show for a new list. While some are selected, none comes, goes or moves. @type {(list: Deviation[]) => Deviation[]} */
+export function holdStill(list) {
+  const holds = shown.view === location.hash && ticked().length > 0;
+  const newest = new Map(list.map(d => [d.id, d]));
+  shown = { view: location.hash, list: holds ? shown.list.map(d => newest.get(d.id) ?? d) : list };
+  return shown.list;
+}
+
 let lastClicked = '';
 
 /** With Shift, a click counts for all boxes since the last click. @type {(event: MouseEvent) => void} */
@@ -64,7 +75,12 @@ export function selectionBar() {
   const bar = h('section.selection', { 'data-key': 'selection', 'data-own': 'selection' });
   const counter = h('b');
   const result = h('p.result', { role: 'status' });
-  const heading = h('p', counter, ' ', h('button.plain', { type: 'button', onclick: clearSelection }, 'Clear'));
+  const heading = h(
+    'p',
+    counter,
+    h('small', ' The lines stay in place meanwhile. '),
+    h('button.plain', { type: 'button', onclick: clearSelection }, 'Clear'),
+  );
   const form = triageForm({
     heading,
     selected: () => ticked().map(box => box.value),
@@ -82,8 +98,10 @@ export function selectionBar() {
     if (form.hidden) form.reset();
   };
   bar.addEventListener('spex:select', () => {
+    const wasOpen = !form.hidden;
     result.replaceChildren();
     draw();
+    if (wasOpen && form.hidden) dispatchEvent(new Event('spex:show')); // the lines may move again
   });
   let view = location.hash;
   bar.adopt = () => {

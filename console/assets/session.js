@@ -43,21 +43,27 @@ export function mayDecide(spec) {
   });
 }
 
+/** @type {(grant: Grant) => boolean} */
+const readsHere = grant => grant.role === 'ROLE_OPERATOR' || (readingRoles.includes(grant.role) && coversNamespace(grant));
+
+/** Whether the caller may read all specifications of the namespace. @type {() => boolean} */
+export const mayReadAll = () => granted(grant => readsHere(grant) && grant.specs.length === 0);
+
 /** Whether the caller may read the status of the cluster. @type {() => boolean} */
 export const maySeeCluster = () => granted(grant => ['ROLE_OPERATOR', 'ROLE_BACKUP'].includes(grant.role));
 
 /** The name of the caller, or '' if the cluster admits everybody. @type {() => string} */
-export const callerName = () => (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '');
+const callerName = () => (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '');
 
 /**
  * Returns a namespace to open in place of the current one, or '' if the caller may read the current one, or none.
  * @type {() => Promise<string>}
  */
 export async function otherNamespace() {
-  const readers = caller?.grants.filter(grant => readingRoles.includes(grant.role)) ?? [];
-  if (readers.some(coversNamespace) || granted(grant => grant.role === 'ROLE_OPERATOR')) return '';
+  if (granted(readsHere)) return '';
+  const reader = caller?.grants.find(grant => readingRoles.includes(grant.role));
   const withSpecifications = await api.namespaces().catch(() => null);
-  return withSpecifications?.namespaces[0]?.name ?? readers[0]?.namespace ?? '';
+  return withSpecifications?.namespaces[0]?.name ?? reader?.namespace ?? '';
 }
 
 /** A page begins anew with each token, so that nothing of the last one stays in it. @type {(token: string) => void} */

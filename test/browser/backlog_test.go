@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -78,8 +79,8 @@ func TestWorkThroughTheList(t *testing.T) {
 	do("two lines get an owner", press("jxjjx"), saying("b", "2 selected"), press("o<b>web</b> & co\r"),
 		saying("p", "2 deviations: Assigned to <b>web</b> & co"), saying(`tr[contains(., "try992")]`, "<b>web</b>"))
 	do("work goes on at the last line", press("jj\r"), saying("h1", "try993"), press("u"), lines(7))
-	do("known needs a note", press("jm"), saying("b", "1 selected"), press("\t\r"), chromedp.WaitVisible("[name=note]:invalid"))
-	do("known", press("depot\t\tticket 88"), press(kb.Escape+"m\t\r"), lines(6))
+	do("known needs a note", press("j!"), saying("b", "1 selected"), press("\t\r"), chromedp.WaitVisible("[name=note]:invalid"))
+	do("known", press("depot\t\tticket 88"), press(kb.Escape+"!\t\r"), lines(6))
 	holds(t, ctx, "it was the line that had been open", `!document.querySelector('tbody').textContent.includes('try993')`)
 
 	holds(t, ctx, "choose nobody", choose("[name=by-owner]", "nobody"))
@@ -91,16 +92,40 @@ func TestWorkThroughTheList(t *testing.T) {
 	holds(t, ctx, "the controls show it", `[...document.querySelectorAll('#search, [name=by-owner], [name=sort]')].map(el => el.value).join() === 'TRY99,@<b>web</b> & co,last'`)
 
 	do("a note in another state", chromedp.Navigate(n.console+"#/?ns=shop&q=ticket"), chromedp.Click(`//a[.="Show 1 in other states"]`), lines(1))
-	do("a mark keeps the owner", press("am\r"), chromedp.WaitNotPresent("tbody"),
+	do("a mark keeps the owner", press("*!\r"), chromedp.WaitNotPresent("tbody"),
 		chromedp.Navigate(n.console+"#/?ns=shop&state=fixed"), saying(`td[@class="owned"]`, "depot"))
 
-	do("all lines of a page", chromedp.Navigate(n.console+"#/?ns=shop"), lines(50), press("a"), saying("b", "50 selected"))
+	do("all lines of a page", chromedp.Navigate(n.console+"#/?ns=shop"), lines(50), press("*"), saying("b", "50 selected"))
 	holds(t, ctx, "choose a specification", choose("[name=spec]", "parcel"))
 	do("lines that leave the list leave the selection", lines(3), saying("b", "1 selected"), press(kb.Escape), chromedp.WaitNotVisible(".decision"))
 	holds(t, ctx, "the other specification is still offered", `Boolean(document.querySelector('[name=spec] [value=order]'))`)
-	do("more lines than one request takes", chromedp.Navigate(n.console+"#/?ns=shop&to=200"), lines(200), press("a"), saying("b", "100 selected, which is the most"))
+	do("more lines than one request takes", chromedp.Navigate(n.console+"#/?ns=shop&to=200"), lines(200), press("*"), saying("b", "100 selected, which is the most"))
 	do("two specifications at once", chromedp.Click(`//button[.="Mark as fixed"]`), saying("h1", "899 deviations (101 more fixed)"))
 	complaints.check(t)
+}
+
+// Others work on the same deviations meanwhile.
+func TestADecisionChangesOnlyWhatWasChosen(t *testing.T) {
+	t.Parallel()
+	ctx, _ := openBrowser(t)
+	n, do := startSecured(t), actor(t, ctx)
+	n.deviate(t, "order", "lose", "steal")
+	list := n.request(t, http.MethodGet, "namespaces/shop/deviations?search=lose", []byte{})["list"].([]any)
+	id := list[0].(map[string]any)["id"].(string)
+	colleague := func(fields string) {
+		n.send(t, "namespaces/shop/deviations:mark", fmt.Appendf(nil, `{"ids": [%q], %s}`, id, fields))
+	}
+	do("sign in", chromedp.Navigate(n.console+"#/?ns=shop"), signIn(n.token), lines(2))
+	do("a name outside its field", press("team\r"), chromedp.WaitNotPresent(chromedp.CSS("input:checked")), press("opay"), saying("b", "1 selected"))
+	colleague(`"state": "known", "owner": "web", "note": "old tills", "until": "2099-03-04T12:00:00Z"`)
+	do("the selected line stays", saying("h1", "1 deviation (1 more known)"), lines(2), press("ments\r"), saying("p", "1 deviation: Assigned to payments"), lines(1))
+
+	do("another note", chromedp.Navigate(n.console+"#/deviations/"+id+"?ns=shop"), saying("h1", "lose"), chromedp.SendKeys("[name=note]", "ticket 9 "))
+	do("keeps the end", chromedp.Click(`//button[.="Mark as known"]`), saying(`p[@class="decided"][contains(., "Mar 2099")]`, "ticket 9"))
+	colleague(`"assign": true, "owner": "depot"`)
+	do("a mark keeps the newer owner", chromedp.Click(`//button[.="Mark as fixed"]`), saying(`p[@class="decided"][contains(., "as fixed")]`, "depot"))
+	do("another deviation", press("u"), lines(1), press("j\r"), saying("h1", "steal"))
+	holds(t, ctx, "it gets no owner by itself", `document.querySelector('[name=owner]').value === ''`)
 }
 
 // BenchmarkOpenTheList measures the time from the start of a navigation until the lines are drawn, by the clock of the browser.

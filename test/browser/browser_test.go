@@ -187,7 +187,7 @@ func TestConsole(t *testing.T) {
 	}
 	see(".cause", `^Likely a race`)
 	see(".example .race", `step 3 \(pay\) and step 4 \(pay\) .* replicas shop-`)
-	do("an owner changes no state", chromedp.SendKeys("[name=owner]", "web"), chromedp.Click(`//button[.="Assign"]`), chromedp.WaitVisible(`//p[@class="decided"][contains(., "Somebody assigned it to webshop team")]`))
+	do("an owner changes no state", press("owebshop team"), chromedp.Click(`//button[.="Assign"]`), chromedp.WaitVisible(`//p[@class="decided"][contains(., "Somebody assigned it to webshop team")]`))
 	see(".headline .state", "back")
 	do("fixed", chromedp.SendKeys("[name=note]", "a lock"), chromedp.Click(`//button[.="Mark as fixed"]`),
 		chromedp.WaitVisible(`//p[@class="decided"][contains(., "Somebody marked it as fixed")][contains(., "a lock")]`))

@@ -87,7 +87,7 @@ func TestOneSignInServesAllTabs(t *testing.T) {
 	inFirst("a wrong token", chromedp.Navigate(link), signIn("spex_wrong"), saying(`p[@role="alert"]`, "token"))
 	holds(t, first, "the wrong token is not kept", `!JSON.stringify(localStorage).includes('spex_wrong')`)
 	inFirst("the link leads to its page", signIn(token), saying("h1", "steal"))
-	inFirst("an owner", chromedp.Click(`//button[.="Assign"]`), saying("p", "assigned it to shop-team"))
+	inFirst("an owner", press("oweb\r"), saying("p", "shop-team assigned it to web"))
 	inSecond("the waiting tab opens the token's namespace", saying("h1", "1 deviation in"))
 	holds(t, second, "the address names it", `location.hash === '#/?ns=shop'`)
 	inSecond("a link into another namespace stays there", chromedp.Navigate(n.console+steal), saying("h1", "may not read this"))
@@ -141,5 +141,6 @@ func TestATokenMarksOnlyWhatItOwns(t *testing.T) {
 	do("gets no form", chromedp.Click("a.main"), saying("p", "Your token may read, and not set the state"), chromedp.WaitNotPresent(".decision"))
 	do("another token", chromedp.KeyEvent("u"), lines(2), chromedp.KeyEvent("?"), chromedp.SendKeys("dialog [name=token]", n.grant(t, "depot", "ROLE_OWNER", "shop", "parcel")+"\r"))
 	do("sees and marks its specification", lines(1), saying("tr[.//input]", "lose"))
+	do("an id that it cannot find", chromedp.Navigate(n.console+"#/deviations/0123456789?ns=shop"), saying("p", "may read only some specifications"))
 	complaints.check(t)
 }

@@ -12,7 +12,7 @@ import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
 import { change, command, consequences, facts, headline, instanceLink, link, listLink, quoted, specLink, step, styleOf, table } from '../parts.js';
 import { loadOverdue, oneLine, overdueNote, particulars, ruleLink, selecting, violations, wordOf } from '../rules.js';
-import { mayDecide } from '../session.js';
+import { mayDecide, mayReadAll } from '../session.js';
 
 const listed = 10, minute = 60e3;
 
@@ -64,14 +64,15 @@ const expression = text => h('code', null, name(text.trim().replace(/\s*\n\s*/g,
 
 // instances lists occurrences. An explanation that all of them have stands once, unless the page has told it.
 function instances(all, told = '') {
-  const list = all.slice(0, listed);
+  const timeOf = o => o.event_time || o.time;
+  const list = all.toSorted((a, b) => Date.parse(timeOf(b)) - Date.parse(timeOf(a))).slice(0, listed);
   const alike = list.every(o => o.explanation === list[0].explanation);
   const inTold = alike && told.endsWith(list[0].explanation);
   const shared = alike && list.length > 1;
   const rows = list.map(o => ({
     key: `${o.instance} ${o.seq} ${o.time}`,
     cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) && !o.ofRows ? ` step ${o.seq}` : null),
-      shared || inTold ? null : h('div.quiet', null, name(o.explanation))], ago(o.event_time || o.time)],
+      shared || inTold ? null : h('div.quiet', null, name(o.explanation))], ago(timeOf(o))],
   }));
   return [shared && !inTold ? h('p.quiet', 'Each of these: ', name(list[0].explanation)) : null, table([['Instance'], ['When', 'brief']], rows)];
 }
@@ -113,7 +114,7 @@ function changed(d, changes) {
 }
 
 function chart(d, periods) {
-  return h('div.times', null, course(d, periods, { width: 640, height: 60 }), h('p', null, h('span', null, moment(span(periods)[0])), h('span', null, 'now')));
+  return h('div.times', null, course(d, periods, { width: 640, height: 60 }), h('p', null, h('span', null, moment(span(periods)[0])), h('span', 'when Spex received it'), h('span', null, 'now')));
 }
 
 function newest({ d, r, diagnosis: { affected } }) {
@@ -130,6 +131,7 @@ function newest({ d, r, diagnosis: { affected } }) {
 function absent(data, { path, query }) {
   const { found, r, spec, changes } = data, incomplete = found.failures.length > 0;
   const words = incomplete ? 'It is not known whether it has happened.'
+    : path[0] === 'deviations' && !mayReadAll() ? 'Your token may read only some specifications, and these have no deviation with this id.'
     : path[0] === 'deviations' ? 'This namespace has no deviation with this id. Perhaps it was withdrawn or accepted, or its specification was deleted.'
       : path[2] !== 'rule' ? 'No step is known to deviate in this way. Perhaps it was accepted.'
         : !r ? 'No instance has used a rule with this name.' : Number(r.counts.unchecked) ? 'It has no deviation, and was not always checked.' : Number(r.counts.passed) ? 'It has held each time.' : 'It has no result yet.';

@@ -6,7 +6,7 @@ import { ago, count, moment, number } from '../format.js';
 import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
 import { allBlindSpots, blindSpots, course, firstOf, headlineOf, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, stateOf, titleOf, upgrade } from '../deviations.js';
 import { commandOf, countIn, filters, requestOf, viewWith } from '../filters.js';
-import { boxOf, boxOfAll, selectionBar } from '../selection.js';
+import { boxOf, boxOfAll, holdStill, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
 
 const page = 50, most = 1000, shownBeside = 8;
@@ -76,9 +76,10 @@ function none({ failures, summary, facets }, query) {
 }
 
 function rows(found, query) {
-  const { list, periods, facets } = found;
+  const { periods, facets } = found;
+  const list = holdStill(found.list);
   if (!list.length) return h('p.quiet.none', none(found, query));
-  const chart = query.since ? 'In this time' : query.until ? 'The day before' : 'Last 24 h';
+  const chart = query.since ? 'Received' : query.until ? 'Received that day' : 'Received, 24 h';
   const columns = [[boxOfAll(list), 'box'], ['State', 'brief'], ['Deviation'], ['Owner', 'owned'], [chart, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']];
   const more = limitOf(query) < most ? h('a', { href: viewWith({ to: Math.min(most, 4 * limitOf(query)) }) }, 'Show more') : 'Search or filter to see others.';
   return [h('div.deviations', { 'data-key': 'rows' }, table(columns, list.map(d => row(d, periods)))),
