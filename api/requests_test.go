@@ -254,7 +254,10 @@ func apiRules() map[string]requestRules {
 				"consistency": consistencies, "limit": counts(10_000), "unreviewed": nil, "transition": nil, "rule": nil,
 				"spec_version": {{"none", uint64(0), fine}, {"without a specification", uint64(2), invalid}},
 				"occurrences":  {{"none", uint32(0), fine}, {"without a specification", uint32(2), invalid}},
-				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"worst", spexv1.DeviationOrder(2), fine}, {"unknown", spexv1.DeviationOrder(3), invalid}},
+				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"worst", spexv1.DeviationOrder(2), fine}, {"unknown", spexv1.DeviationOrder(6), invalid}},
+				"search":       {{"full length", multi(256), fine}, {"long", multi(257), limit}},
+				"owner":        {{"anybody", "", fine}, {"long", text(MaxOwnerBytes + 1), limit}},
+				"unassigned":   {{"without an owner", true, fine}},
 				"only_list":    nil, "with_due": nil, "with_ended": nil, "periods": nil, "ids": deviationIDs, "since": moments, "until": moments,
 				"settling": {
 					{"some", &spexv1.Settling{AwaitThrough: &timestamppb.Timestamp{Seconds: 2e9}}, fine},
@@ -292,7 +295,7 @@ func apiRules() map[string]requestRules {
 		"MarkDeviations": {
 			&spexv1.MarkDeviationsRequest{Ids: []string{"0123456789"}, State: "known", Owner: "o", Note: "n"},
 			func(m proto.Message) error { return CheckMark(m.(*spexv1.MarkDeviationsRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "ids": deviationIDs, "until": moments,
+			map[string][]fieldValue{"namespace": namespaces, "ids": deviationIDs, "until": moments, "keep_owners": nil,
 				"release": {{"of a known deviation", "2.4.0", invalid}, {"long", text(129), limit}}, "assign": {{"with a state", true, invalid}},
 				"state": {{"fixed", "fixed", fine}, {"back", "back", invalid}, {"empty", "", invalid}},
 				"owner": {{"empty", "", invalid}, {"long", text(MaxOwnerBytes + 1), limit}}, "note": {{"empty", "", invalid}, {"long", text(MaxReasonBytes + 1), limit}}},

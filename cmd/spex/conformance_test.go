@@ -134,7 +134,7 @@ func TestRetriesOfStepsAreExplained(t *testing.T) {
 	s.says("spec apply parcel.yaml", 0)
 	s.says("instance init parcel p", 0)
 	s.says("instance transition p send --request-id r", 0)
-	s.says("instance transition p deliver --request-id r", 3, "REQUEST_ID_REUSED", "a request id of its own", "!--prefix")
+	s.says("instance transition p deliver --request-id r", 3, "REQUEST_ID_REUSED", "give every request its own id", "!--prefix")
 	s.says("instance delete p", 0)
 	s.says("instance transition p send --request-id r", 0, "new --[send]-> (no longer known")
 }

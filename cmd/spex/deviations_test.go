@@ -115,7 +115,7 @@ func TestSearchAndSortDeviations(t *testing.T) {
 			ID         string
 			Transition struct{ Action string }
 		}
-		if err := json.Unmarshal([]byte(sh.stdout.String()), &list); err != nil {
+		if err := json.Unmarshal(sh.stdout.Bytes(), &list); err != nil {
 			t.Fatal(err)
 		}
 		for _, d := range list {

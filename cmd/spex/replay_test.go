@@ -163,7 +163,7 @@ func TestReplayCountsRefusedCases(t *testing.T) {
 	if r.Cases != 4 || r.Events != 12 || r.OK != 9 || r.Errors != 3 {
 		t.Errorf("summary %+v", r)
 	}
-	for _, want := range []string{`instance "c1" stopped at its initialisation`, "3 steps not recorded"} {
+	for _, want := range []string{`"c1" is in use by another instance; use --prefix`, "3 steps not recorded"} {
 		if !strings.Contains(sh.stderr.String(), want) {
 			t.Errorf("stderr lacks %q:\n%s", want, sh.stderr.String())
 		}

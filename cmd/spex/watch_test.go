@@ -105,8 +105,7 @@ func TestWatchForPeople(t *testing.T) {
 	status, out, errs := runWatch(context.Background(), addr, "--limit", "3")
 	want := `2026-01-02 03:04:05Z  2/7  deviation    orders  o-1#3  forbidden: new --[skip]-> paid
     Why.
-2026-01-02 03:04:05Z  1/3  timeout      orders  o-2#1
-    timeout in state "new"
+2026-01-02 03:04:05Z  1/3  timeout      orders  o-2#1  timeout in state "new"
 2026-01-02 03:04:05Z  1/10  model_mode   orders  version 1 is sealed, revision 2
 `
 	if status != cli.ExitOK || out != want {

@@ -238,7 +238,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	case errors.Is(err, client.ErrFeatureLevel):
 		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
 	case req.AllSpecs && errors.Is(err, client.ErrPermissionDenied):
-		w.Log.Warn("the token may not write all specifications that it reads: name those of the outbox with --outbox-specs", "error", w.Describe(err))
+		w.Log.Warn("the token may not write all specifications that it reads, which an outbox needs unless --outbox-specs names its own", "error", w.Describe(err))
 	default:
 		w.Log.Warn("Spex does not take the watermark, so deadlines and timeouts may pass too early or wait", "error", w.Describe(err))
 	}

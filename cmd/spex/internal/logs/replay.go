@@ -198,6 +198,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	out.Specs, out.Notes = standing.JSON(), log.Notes()
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		drawReplay(w, p, out, f.spec, timed)
+		drawReplayRules(w, p, out.Rules, standing)
 		standing.Draw(w, p)
 	}); err != nil {
 		return err
@@ -278,7 +279,6 @@ func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed
 	t.Row("seconds", fmt.Sprintf("%.2f", r.Seconds))
 	t.Row("steps per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
 	t.Write(w, p)
-	drawReplayRules(w, p, r.Rules)
 }
 
 // isTemporary reports whether an error is about the state of the cluster and not about the step.

@@ -138,7 +138,7 @@ func (f *replayFindings) noteTimeouts(a *cli.App) {
 	}
 }
 
-func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
+func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON, below view.Standing) {
 	if len(rules) == 0 {
 		return
 	}
@@ -146,7 +146,10 @@ func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
 	t.Fit, t.Right[1], t.Right[2], t.Right[3] = p.Width, true, true, true
 	for _, r := range rules {
 		t.Row(r.Name, view.CountCell(r.Broken, cli.Bad), view.CountCell(r.Overdue, cli.Bad), view.CountCell(r.Unchecked, cli.Warn))
-		view.AddNotes(t, r.violation, r.gap)
+		if !below.Explains(r.violation) {
+			view.AddNotes(t, r.violation)
+		}
+		view.AddNotes(t, r.gap)
 	}
 	cli.Println(w, "")
 	t.Write(w, p)

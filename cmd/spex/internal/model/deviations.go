@@ -217,6 +217,9 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 				cli.Plural(o.GetSteps(), "step"), o.GetForbiddenSteps(), o.GetUnclearSteps(), cli.ShowSecond(o.GetLastStoredTime().AsTime()))
 		}
 	}
+	if triage.Searches(req) && len(list) == 0 {
+		a.Notef("No deviation matches these filters. The summary also counts those that do not match.")
+	}
 	if resp.GetListTruncated() {
 		a.Notef("There are more deviations: raise --limit, which is %d.", f.limit)
 	}

@@ -167,6 +167,16 @@ func (s Standing) Draw(w io.Writer, p cli.Painter) {
 	}
 }
 
+// Explains reports whether Draw shows an explanation.
+func (s Standing) Explains(text string) bool {
+	for _, resp := range s.lists {
+		if slices.ContainsFunc(worst(resp), func(d *spexv1.DeviationInfo) bool { return d.GetExplanation() == text }) {
+			return true
+		}
+	}
+	return false
+}
+
 // Warn says on stderr why Draw and JSON lack a list, if they do.
 func (s Standing) Warn(a *cli.App) {
 	if s.err != nil {
