@@ -61,11 +61,13 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
   const owner = h('input', { maxlength: 250, autocomplete: 'off', name: 'owner', pattern: '.*\\S.*' });
   const until = h('input', { type: 'date', name: 'until' });
   const release = h('input', { maxlength: 128, name: 'release', placeholder: 'optional' });
+  const unassign = button('Unassign', () => assignTo(''), '.plain');
   const edited = control => control.value !== control.defaultValue;
   let storedEnd;
   // follow makes the fields show what is stored, unless somebody has typed into them.
   const follow = ({ state, triage }) => {
     const known = state === 'known' ? triage : null;
+    unassign.hidden = !triage?.owner;
     storedEnd = known?.until ?? undefined;
     for (const [control, stored] of [[owner, triage?.owner], [note, known?.note], [until, storedEnd && dayOf(storedEnd)]]) {
       const untouched = !edited(control);
@@ -128,7 +130,7 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     h('div.with-button', null, field('Owner', owner), button('Assign', assign)), field('Note', note),
     h('div.pair', null, d?.marks ? null : field('Fixed in release', release), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
     h('div.buttons', null, !d?.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null, button('Mark as known', () => mark('known')), button('Mark as open', () => mark('open')),
-      button('Unassign', () => assignTo(''), '.plain')),
+      unassign),
     acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);
   form.onreset = () => answer.replaceChildren();
   form.deviation = d;

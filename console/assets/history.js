@@ -81,7 +81,7 @@ function reasons(spec, version, s, repeats, told) {
   return [
     deviates && !said ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
       kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
-    s.findings.filter(f => f.explanation !== told.explanation).map(f => finding(spec, version, f, told.rule)), why && !deviates ? h('p.quiet', null, name(why)) : null,
+    s.findings.map(f => finding(spec, version, f, told.rule)), why && !deviates ? h('p.quiet', null, name(why)) : null,
   ];
 }
 

@@ -104,7 +104,10 @@ function press(event) {
   if (combined || find('dialog[open]')) return;
   const target = /** @type {HTMLElement} */ (event.target);
   if (target.matches('input:not([type=checkbox]), textarea, select')) {
-    if (event.key === 'Escape') target.blur();
+    if (event.key === 'Escape') {
+      event.preventDefault(); // the browser would empty a search
+      target.blur();
+    }
     return;
   }
   const page = Date.now() - pressedG < secondKeyWithin && pages.get(event.key);

@@ -249,6 +249,10 @@ function setTheme(theme) {
   localStorage.setItem('spex-theme', theme);
 }
 
+document.querySelector('.skip').onclick = e => {
+  e.preventDefault(); // the address holds the view
+  main.focus();
+};
 byId('menu').onclick = openSettings;
 byId('live').onclick = () => live.toggle();
 byId('find').onsubmit = e => {

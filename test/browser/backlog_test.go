@@ -89,6 +89,7 @@ func TestWorkThroughTheList(t *testing.T) {
 	holds(t, ctx, "choose an order", choose("[name=sort]", "last"))
 	do("the owner's, the latest first", lines(2), saying("tbody/tr[1]", "try992"))
 	do("the address keeps the view", chromedp.Reload(), lines(2), saying("tbody/tr[1]", "try992"), saying("code", "--search TRY99 --owner"))
+	do("skip the header", chromedp.Focus(".skip"), press("\r\t"), chromedp.WaitVisible("#search:focus"), press(kb.Escape))
 	holds(t, ctx, "the controls show it", `[...document.querySelectorAll('#search, [name=by-owner], [name=sort]')].map(el => el.value).join() === 'TRY99,@<b>web</b> & co,last'`)
 
 	do("a note in another state", chromedp.Navigate(n.console+"#/?ns=shop&q=ticket"), chromedp.Click(`//a[.="Show 1 in other states"]`), lines(1))
