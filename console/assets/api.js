@@ -73,7 +73,7 @@ async function deviations(fields, signal) {
   } catch (problem) {
     if (problem.status !== 400 || !/^(there is no parameter|parameter "order")/.test(problem.message)) throw problem;
     const unfiltered = await ask({ spec: fields.spec, spec_version: fields.spec_version, limit: fields.limit });
-    if (unfiltered.summary) throw new Failure('a server of an earlier release has answered, and cannot search or sort: upgrade all servers', 400, '');
+    if (unfiltered.summary) throw new Failure('a server of an earlier release has answered, and cannot search or sort: upgrade all servers', 503, '');
     return unfiltered;
   }
 }

@@ -2,6 +2,7 @@
 
 import { h, name } from './dom.js';
 import { api } from './api.js';
+import { allBlindSpots } from './deviations.js';
 import { count } from './format.js';
 import { sentence } from './parts.js';
 
@@ -11,6 +12,12 @@ const reload = () => dispatchEvent(new Event('spex:again'));
 
 /** The local day of a time, as a field for dates takes it. @type {(time: string) => string} */
 const dayOf = time => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
+
+/** Returns a deviation or a line of what was not checked, or nothing if it cannot be read. @type {(id: string) => Promise<object | undefined>} */
+async function current(id) {
+  const found = await api.deviations({ only_list: true, ids: id }).catch(() => ({}));
+  return [...found.list ?? [], ...allBlindSpots(found)].find(one => one.id === id);
+}
 
 const effects = { fixed: 'If it happens again, it is back.', known: 'It is still counted, and fails no gate.', open: '' };
 
@@ -95,11 +102,13 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     }
   };
   const mark = async state => {
+    const now = d && await current(d.id); // a colleague may have decided since the page was drawn
+    if (now) follow(now);
     const given = filled(state === 'known');
     if (!given) return;
     const ids = selected();
-    // What nobody has typed belongs to the last decision, and a colleague may have changed the owner since.
-    const typed = { owner: edited(owner) ? given.owner : '', note: edited(note) ? given.note : '', keep_owners: true };
+    // A note that nobody has typed says why the deviation was known.
+    const typed = { owner: given.owner, note: edited(note) ? given.note : '', keep_owners: d ? undefined : true };
     const fixedIn = state === 'fixed' && release.value.trim() || undefined;
     const result = await send({ ...(state === 'known' ? given : typed), ids, state, release: fixedIn }, 'Not marked. ');
     if (!result) return;

@@ -56,7 +56,18 @@ export function commandOf(query) {
 }
 
 /** Returns the address of the current view with some changes. @type {(changes: Query) => string} */
-export const viewWith = changes => link([], { ...addressQuery(), to: '', ...changes });
+const viewWith = changes => link([], { ...addressQuery(), to: '', ...changes });
+
+/**
+ * Returns the attributes of a link to such a view. A search may change the address before the link is drawn again.
+ * @type {(changes: Query) => {href: string, onclick: (this: HTMLAnchorElement) => void}}
+ */
+export const toView = changes => ({
+  href: viewWith(changes),
+  onclick() {
+    this.href = viewWith(changes);
+  },
+});
 
 /** @type {(label: string, key: string, value: string, options: Option[], changesOf: (value: string) => Query) => HTMLElement} */
 function menu(label, key, value, options, changesOf) {
@@ -128,7 +139,7 @@ function stateLinks({ state: current = '' }, facets) {
   const texts = { '': 'Open or back', back: 'Back', open: 'Open', known: 'Known', fixed: 'Fixed', all: 'All' };
   const offered = Object.entries(texts).filter(([state]) => state !== 'open' || current === 'open');
   return offered.map(([state, text]) => {
-    const attributes = { href: viewWith({ state }), 'aria-current': state === current && 'true' };
+    const attributes = { ...toView({ state }), 'aria-current': state === current && 'true' };
     return h('a', attributes, text, h('small', number(countIn(facets, state))));
   });
 }
@@ -139,7 +150,7 @@ export function filters(query, facets, specs) {
   const choice = (label, key, none, options) => menu(label, key, query[key] ?? '', [['', none], ...options], value => ({ [key]: value }));
   /** @type {Option[]} */
   const specOptions = specs.map(spec => [spec, spec]);
-  const removal = { href: viewWith({ until: '' }), 'aria-current': 'true', title: 'Remove this filter' };
+  const removal = { ...toView({ until: '' }), 'aria-current': 'true', title: 'Remove this filter' };
   const until = query.until ? h('a', removal, 'Until ', name(query.until), ' ✕') : null;
   const sort = h('label.sort', { 'data-key': 'sort' }, h('span', 'Sort'), choice('Sort', 'sort', 'Worst', Object.entries(sorts)));
   return [

@@ -6,7 +6,7 @@ import { link, listLink } from './parts.js';
 import { clearSelection, selectAll } from './selection.js';
 
 const pages = new Map(Object.entries({ d: [], o: [], s: ['specifications'], i: ['instances'], c: ['cluster'] }));
-const secondKeyWithin = 1000;
+const nextKeyWithin = 1000;
 
 /** @type {(selector: string) => HTMLInputElement | null} */
 const find = selector => document.querySelector(selector);
@@ -97,6 +97,7 @@ export function keyList() {
 }
 
 let pressedG = 0;
+let typedAt = 0; // the last character of a text that is typed outside any field
 
 /** @type {(event: KeyboardEvent) => void} */
 function press(event) {
@@ -110,9 +111,16 @@ function press(event) {
     }
     return;
   }
-  const page = Date.now() - pressedG < secondKeyWithin && pages.get(event.key);
-  pressedG = event.key === 'g' ? Date.now() : 0;
+  const page = Date.now() - pressedG < nextKeyWithin && pages.get(event.key);
   const [, , act] = shortcuts.find(([key]) => key === event.key) ?? [];
+  const isShortcut = page || shortcuts.some(([key]) => key === event.key);
+  const goesOn = Date.now() - typedAt < nextKeyWithin;
+  if (event.key.length === 1 && (goesOn || !isShortcut)) {
+    if (goesOn || event.key !== ' ') typedAt = Date.now(); // a space alone scrolls or ticks
+    return;
+  }
+  if (['Enter', 'Escape'].includes(event.key)) typedAt = 0;
+  pressedG = event.key === 'g' ? Date.now() : 0;
   if (page) {
     location.assign(link(page));
   } else if (act) {

@@ -116,7 +116,8 @@ async function load() {
     if (fresh && params.query.step) byId(`step-${params.query.step}`)?.scrollIntoView({ block: 'center' });
   } catch (problem) {
     if (mine.signal.aborted) return;
-    if (fresh) main.replaceChildren();
+    const sameList = page === overview && pathOf(address) === pathOf(shown); // somebody may be typing a search
+    if (fresh && !sameList) main.replaceChildren();
     if (problem.status === 404 && fresh) {
       shown = address;
       main.replaceChildren(h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the deviations'))));

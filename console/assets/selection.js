@@ -8,7 +8,7 @@ import { h } from './dom.js';
 import { count } from './format.js';
 import { mayDecide } from './session.js';
 
-/** @typedef {{id: string, spec: string}} Deviation */
+/** @typedef {{id: string, spec: string, left?: boolean}} Deviation */
 
 const most = 100; // of one request, which the server applies as a whole or not at all
 
@@ -42,7 +42,7 @@ let shown = { view: '', list: [] };
 export function holdStill(list) {
   const holds = shown.view === location.hash && ticked().length > 0;
   const newest = new Map(list.map(d => [d.id, d]));
-  shown = { view: location.hash, list: holds ? shown.list.map(d => newest.get(d.id) ?? d) : list };
+  shown = { view: location.hash, list: holds ? shown.list.map(d => newest.get(d.id) ?? { ...d, left: true }) : list };
   return shown.list;
 }
 

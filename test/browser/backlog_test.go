@@ -117,9 +117,9 @@ func TestADecisionChangesOnlyWhatWasChosen(t *testing.T) {
 		n.send(t, "namespaces/shop/deviations:mark", fmt.Appendf(nil, `{"ids": [%q], %s}`, id, fields))
 	}
 	do("sign in", chromedp.Navigate(n.console+"#/?ns=shop"), signIn(n.token), lines(2))
-	do("a name outside its field", press("team\r"), chromedp.WaitNotPresent(chromedp.CSS("input:checked")), press("opay"), saying("b", "1 selected"))
+	do("a name outside its field", press("tom! *\r"), chromedp.WaitNotPresent(chromedp.CSS("input:checked")), press("opay"), saying("b", "1 selected"))
 	colleague(`"state": "known", "owner": "web", "note": "old tills", "until": "2099-03-04T12:00:00Z"`)
-	do("the selected line stays", saying("h1", "1 deviation (1 more known)"), lines(2), press("ments\r"), saying("p", "1 deviation: Assigned to payments"), lines(1))
+	do("the selected line stays", saying("h1", "1 deviation (1 more known)"), saying("tr[.//input]", "has left this view"), press("ments\r"), saying("p", "1 deviation: Assigned to payments"), lines(1))
 
 	do("another note", chromedp.Navigate(n.console+"#/deviations/"+id+"?ns=shop"), saying("h1", "lose"), chromedp.SendKeys("[name=note]", "ticket 9 "))
 	do("keeps the end", chromedp.Click(`//button[.="Mark as known"]`), saying(`p[@class="decided"][contains(., "Mar 2099")]`, "ticket 9"))

@@ -265,7 +265,7 @@ func TestHostileTexts(t *testing.T) {
 	for i, texts := range [][5]string{ // specification, instance, state, action, reason
 		{"markup <b>x", markup, markup + " state", `</script><script>throw 1</script>`, `<b>bold</b> ` + markup},
 		{strings.Repeat("w", 128), long, long, strings.Repeat("m", 256), strings.Repeat("long", 250)},
-		{"עברית שלום", "طلب ‮123‬ אבג", "حالة", "שלם \u202eevil", "سبب مع \u202e אבג"},
+		{"עברית שלום", "طلب \u202e123\u202c אבג", "حالة", "שלם \u202eevil", "سبب مع \u202e אבג"},
 		{"emoji 👩‍👩‍👧‍👦", "🧺🧺🧺", "👍🏽 state", "pay 💸", "🤷 because"},
 	} {
 		spec, instance, state, action, reason := texts[0], texts[1], texts[2], texts[3], texts[4]

@@ -5,7 +5,7 @@ import { api, settings } from '../api.js';
 import { ago, count, moment, number } from '../format.js';
 import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
 import { allBlindSpots, blindSpots, course, firstOf, headlineOf, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, stateOf, titleOf, upgrade } from '../deviations.js';
-import { commandOf, countIn, filters, requestOf, viewWith } from '../filters.js';
+import { commandOf, countIn, filters, requestOf, toView } from '../filters.js';
 import { boxOf, boxOfAll, holdStill, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
 
@@ -53,12 +53,13 @@ function row(d, periods) {
   return {
     key: d.id, class: lookOf(d),
     cells: [
-      boxOf(d, title.textContent), stateOf(d),
+      boxOf(d, title.textContent), d.left ? '?' : stateOf(d),
       [h('a.main', { href: linkTo(d) }, title), h('small', about.filter(Boolean).map((part, i) => [i ? ' · ' : null, part])),
+        d.left ? h('small.unknown', 'It has left this view. Somebody may have marked or assigned it.') : null,
         d.consequences ? h('small', consequences(d, 1)) : null,
         d.triage?.state ? h('small.decided', lastDecision(d.triage, d.state)) : null,
         d.advice ? h('small', name(d.advice)) : null],
-      owner ? h('a', { href: viewWith({ owner, unassigned: '' }) }, name(owner)) : null,
+      owner ? h('a', toView({ owner, unassigned: '' }), name(owner)) : null,
       course(d, periods), number(d.count),
       [ago(lastOf(d)), d.last_instance ? h('small', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],
     ],
@@ -71,7 +72,7 @@ function none({ failures, summary, facets }, query) {
   if (summary.nothing_checked) return 'There is nothing to list.';
   const others = countIn(facets, 'all');
   return ['The list has none that match these filters. ',
-    others ? h('a', { href: viewWith({ state: 'all' }) }, `Show ${number(others)} in other states`) : null,
+    others ? h('a', toView({ state: 'all' }), `Show ${number(others)} in other states`) : null,
     !others && query.q ? h('a', { href: link(['instances'], { q: query.q.trim() }) }, 'Find an instance with this text') : null];
 }
 
@@ -81,7 +82,7 @@ function rows(found, query) {
   if (!list.length) return h('p.quiet.none', none(found, query));
   const chart = query.since ? 'Received' : query.until ? 'Received that day' : 'Received, 24 h';
   const columns = [[boxOfAll(list), 'box'], ['State', 'brief'], ['Deviation'], ['Owner', 'owned'], [chart, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']];
-  const more = limitOf(query) < most ? h('a', { href: viewWith({ to: Math.min(most, 4 * limitOf(query)) }) }, 'Show more') : 'Search or filter to see others.';
+  const more = limitOf(query) < most ? h('a', toView({ to: Math.min(most, 4 * limitOf(query)) }), 'Show more') : 'Search or filter to see others.';
   return [h('div.deviations', { 'data-key': 'rows' }, table(columns, list.map(d => row(d, periods)))),
     found.list_truncated ? h('p.further', `These are the first ${number(list.length)} of ${number(countIn(facets, query.state))}. `, more) : null];
 }

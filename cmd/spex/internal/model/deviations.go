@@ -92,7 +92,7 @@ specification accepts it. It also fails if nothing was checked, or if a source i
 	flags.StringSliceVar(&f.kinds, "kind", nil, "only these `kinds`: step, rule_broken, rule_overdue, timeout, lost, unlisted")
 	flags.StringVar(&f.since, "since", "", "only what the cluster received from this `time` on: 24h, 7d, 2026-12-01 or 2026-12-01T18:00:00Z; the counts still cover all time")
 	flags.StringVar(&f.until, "until", "", "only what the cluster received up to this `time`")
-	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; without --sort, those that fail a gate stay")
+	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; those that fail a gate stay, except with --sort last, first or count")
 	f.gates.Flags(cmd)
 	flags.BoolVar(&f.unreviewed, "unreviewed", false, "the same as --state open,back")
 	flags.BoolVar(&f.summary, "summary", false, "also show how much of each reporter's input was judged, ignored and unchecked; with -o json, print an object that also has what was checked, and what was not")
