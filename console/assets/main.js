@@ -117,10 +117,13 @@ async function load() {
   } catch (problem) {
     if (mine.signal.aborted) return;
     const sameList = page === overview && pathOf(address) === pathOf(shown); // somebody may be typing a search
-    if (fresh && !sameList) main.replaceChildren();
+    if (address !== shown && !sameList) main.replaceChildren();
     if (problem.status === 404 && fresh) {
       shown = address;
-      main.replaceChildren(h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the deviations'))));
+      data = null;
+      loadedAt = Date.now();
+      const absent = h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the deviations')));
+      update(main, h('div', absent));
     } else if (problem.status === 401 || problem.status === 403) {
       refused = address;
       askForToken(problem);
