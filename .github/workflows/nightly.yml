@@ -27,6 +27,7 @@ jobs:
           - full-outbox
           - full-race
           - full-race-slow
+          - full-browser
           - budgets
           - fuzz
           - kubernetes
