@@ -26,8 +26,8 @@ func TestErrorAdvisesOnce(t *testing.T) {
 	for line, end := range map[string]string{
 		"instance init door d":                         "at seq 2: choose another, or delete that instance first",
 		"instance transition d close --request-id r":   "for another request: give every request its own id",
-		"instance init gate g":                         `"default": apply it first (see 'spex spec apply', 'spex spec list' and --namespace)`,
-		"spec get door --version 7":                    `"default" (see 'spex spec apply', 'spex spec list' and --namespace)`,
+		"instance init gate g":                         `"default": apply it first (see 'spex spec apply' and --namespace)`,
+		"spec get door --version 7":                    `"default" (see 'spex spec apply' and --namespace)`,
 		"instance transition e open":                   `"default": initialise it first (see 'spex instance list' and --namespace)`,
 		"instance get e":                               `"default" (see 'spex instance list' and --namespace)`,
 		"instance transition d close --expected-seq 9": "not 9 (see the steps of other writers in 'spex instance get ID')",

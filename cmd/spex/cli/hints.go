@@ -12,7 +12,7 @@ import (
 
 // whereToLook has, for the reason of a failure, the place that shows more about it.
 var whereToLook = map[typesv1.Reason]string{
-	typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND:       "'spex spec apply', 'spex spec list' and --namespace",
+	typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND:       "'spex spec apply' and --namespace",
 	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND: "'spex instance list' and --namespace",
 	typesv1.Reason_REASON_SEQUENCE_MISMATCH:             "the steps of other writers in 'spex instance get ID'",
 	typesv1.Reason_REASON_OUTCOME_UNKNOWN:               "'spex instance get ID'",

@@ -52,7 +52,7 @@ func WarnUnknownSpecs(ctx context.Context, a *cli.App, c *client.Client, names [
 		if newest == nil || newest[name] != 0 {
 			continue
 		}
-		hint := "see 'spex spec apply', 'spex spec list' and --namespace"
+		hint := "see 'spex spec list' and --namespace"
 		if near := wording.Suggest(name, slices.Sorted(maps.Keys(newest))); near != "" {
 			hint = fmt.Sprintf("did you mean %q?", near)
 		}
