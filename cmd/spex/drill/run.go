@@ -187,7 +187,7 @@ func runFaults(ctx context.Context, a *cli.App, w *drill.Workload, breaker drill
 		if cut == nil && len(faults) == 0 {
 			cut = errors.New("no fault was made: the drill ended before its first fault; give it a longer --duration, or more --patience")
 		}
-		if watch != nil && cut == nil {
+		if cut == nil {
 			// The workload goes on for --settle after the last fault, as after every other fault.
 			after, cancel := context.WithTimeout(run, f.settle)
 			<-after.Done()
