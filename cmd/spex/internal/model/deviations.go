@@ -189,7 +189,8 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 		list[0].Diagnosis = diagnosisToJSON(diagnosis)
 	}
 	var document any = summaryJSON{view.VerdictToJSON(resp), list, cli.MapSlice(resp.GetAccounts(), accountToJSON)}
-	if !f.summary && (one || len(f.states)+len(f.kinds) > 0 || triage.Searches(req)) {
+	filtered := one || len(f.states)+len(f.kinds) > 0 || triage.Searches(req)
+	if !f.summary && filtered {
 		document = list
 	} else if !f.summary {
 		document = withUnchecked(list, resp)
