@@ -13,9 +13,9 @@ const reload = () => dispatchEvent(new Event('spex:again'));
 /** The local day of a time, as a field for dates takes it. @type {(time: string) => string} */
 const dayOf = time => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
 
-/** Returns a deviation or a line of what was not checked, or nothing if it cannot be read. @type {(id: string) => Promise<object | undefined>} */
+/** Returns a deviation or a line of what was not checked, or nothing if it is not listed. @type {(id: string) => Promise<object | undefined>} */
 async function current(id) {
-  const found = await api.deviations({ only_list: true, ids: id }).catch(() => ({}));
+  const found = await api.deviations({ only_list: true, ids: id });
   return [...found.list ?? [], ...allBlindSpots(found)].find(one => one.id === id);
 }
 
@@ -102,8 +102,13 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
     }
   };
   const mark = async state => {
-    const now = d && await current(d.id); // a colleague may have decided since the page was drawn
-    if (now) follow(now);
+    try {
+      const now = d && await current(d.id); // a colleague may have decided since the page was drawn
+      if (now) follow(now);
+    } catch (problem) {
+      say('violates', h('b', null, 'Not marked. '), name(sentence(problem.message)));
+      return;
+    }
     const given = filled(state === 'known');
     if (!given) return;
     const ids = selected();

@@ -127,6 +127,9 @@ func TestADecisionChangesOnlyWhatWasChosen(t *testing.T) {
 	do("a mark keeps the newer owner", chromedp.Click(`//button[.="Mark as fixed"]`), saying(`p[@class="decided"][contains(., "as fixed")]`, "depot"))
 	do("another deviation", press("u"), lines(1), press("j\r"), saying("h1", "steal"))
 	holds(t, ctx, "it gets no owner by itself", `document.querySelector('[name=owner]').value === ''`)
+
+	holds(t, ctx, "reads fail from now on", `(real => Boolean(window.fetch = (url, o) => o.method === 'POST' ? real(url, o) : Promise.reject(new Error())))(fetch)`)
+	do("no mark without the newest owner", press("!\r"), saying("b", "Not marked"))
 }
 
 // BenchmarkOpenTheList measures the time from the start of a navigation until the lines are drawn, by the clock of the browser.
