@@ -11,9 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/testkit/long"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spextest"
 )
 
@@ -187,4 +190,19 @@ func TestEveryGateInEverySituation(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The source may have a forbidden step that it has not delivered.
+func TestAGateNoticesAMappingThatHasJustStopped(t *testing.T) {
+	t.Parallel()
+	clock := newServerClock(serverEpoch)
+	clock.steady = true
+	s := rollingShop{t, newShell(startServerOn(t, clock))}
+	s.with(saleShips).says(cli.ExitOK, "spec apply -")
+	s.takes("a", "init", "pay")
+	s.says(cli.ExitOK, "deviations --fail-on-deviation")
+	mark := &spexv1.SetWatermarkRequest{Source: "log", Specs: []string{"sale"}, ReadUntil: timestamppb.New(clock.now())}
+	s.must(s.client().SetWatermark(t.Context(), mark))
+	clock.skipped.Add(int64(8 * time.Second)) // the list names a source after ten
+	s.says(cli.ExitNo, "deviations --fail-on-deviation", `the source "log" is behind or stopped`)
 }

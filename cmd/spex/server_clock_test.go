@@ -16,6 +16,8 @@ import (
 type serverClock struct {
 	start, begun time.Time
 	skipped      atomic.Int64
+	// steady makes a gate wait in real time.
+	steady bool
 }
 
 // newServerClock returns a clock that shows start.
@@ -70,7 +72,7 @@ type skippingConn struct {
 var unsettledOnWire = append([]byte{byte(len(triage.Unsettled))}, triage.Unsettled...)
 
 func (c skippingConn) Write(data []byte) (int, error) {
-	if bytes.Contains(data, unsettledOnWire) {
+	if !c.clock.steady && bytes.Contains(data, unsettledOnWire) {
 		c.clock.skipQuiet()
 	}
 	return c.Conn.Write(data)

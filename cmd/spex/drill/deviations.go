@@ -50,7 +50,7 @@ type drillWatch struct {
 	expire  bool
 	expired error
 
-	// settle is --settle, and undelivered says why outboxes may still have steps of the drill.
+	// settle is --settle, and undelivered says why sources may still have steps of the drill.
 	settle      time.Duration
 	undelivered string
 

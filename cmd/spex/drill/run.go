@@ -71,7 +71,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	}
 	evidence = true
 	if watch != nil {
-		watch.awaitOutboxes(context.WithoutCancel(ctx), a, faults)
+		watch.awaitSources(context.WithoutCancel(ctx), a, faults)
 		watch.findOpen(context.WithoutCancel(ctx), faults)
 	}
 	a.Notef("drill: reading %s", cli.Plural(h.Counts().Instances, "instance"))

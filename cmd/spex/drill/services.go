@@ -61,7 +61,7 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 			watch.windows.Tell(fault)
 			printFault(a, fault)
 		},
-		catchUp: func(faults []drill.Fault) { watch.awaitOutboxes(last, a, faults) },
+		catchUp: func(faults []drill.Fault) { watch.awaitSources(last, a, faults) },
 		steps: func() (uint64, error) {
 			now, err := readStanding(last, watch.options, watch.only)
 			if err != nil || now == nil {
@@ -77,7 +77,7 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	for _, fault := range d.faults {
 		report.Outages = append(report.Outages, drill.Outage{Fault: fault})
 	}
-	watch.awaitOutboxes(last, a, d.faults)
+	watch.awaitSources(last, a, d.faults)
 	watch.findOpen(last, d.faults)
 	_ = signal.Sleep(last, drillHeartbeat) // the reports about the last steps are still on their way
 	watch.awaitSettled(ctx, a)
@@ -110,7 +110,7 @@ type serviceDrill struct {
 	steps func() (uint64, error)
 	// tell is called when a fault begins, and when it has ended.
 	tell func(drill.Fault)
-	// catchUp waits for the steps that are in outboxes. It may be nil.
+	// catchUp waits for the steps that are in sources. It may be nil.
 	catchUp func([]drill.Fault)
 
 	faults []drill.Fault

@@ -51,7 +51,7 @@ Running instances move to that version. An instance keeps both ways if the versi
 its state, or could accuse it of its past, or would prune it sooner. The command may be
 interrupted and repeated. It changes nothing while 'spex deviations' has an open line about
 a source that is behind, since that source may still have steps of the other code. It first
-waits for the steps that are in outboxes.`
+waits until the sources have read up to now.`
 	end := func(action spexv1.RolloutAction, cmd *cobra.Command) *cobra.Command {
 		cmd.Args = cli.ExactArgs("NAME")
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -105,7 +105,7 @@ func beginRollouts(ctx context.Context, a *cli.App, c *client.Client, files []st
 }
 
 func endRollout(ctx context.Context, a *cli.App, c *client.Client, name string, action spexv1.RolloutAction) error {
-	if err := view.AwaitSources(ctx, a, c, name); err != nil {
+	if err := view.AwaitSources(ctx, a, c, name, func() {}); err != nil {
 		return err
 	}
 	list, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, Limit: 1})

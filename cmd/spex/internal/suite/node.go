@@ -113,7 +113,7 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 		return s, err
 	}
 	defer c.Close()
-	if err := view.AwaitOutboxes(ctx, a, c, "", func() {}); err != nil {
+	if err := view.AwaitOutboxes(ctx, a, c); err != nil {
 		return s, err
 	}
 	// The instances come first, so that a deadline which passes meanwhile is in the list.

@@ -103,7 +103,7 @@ func (g Gates) List(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if !g.Any() {
 		return list(req)
 	}
-	if err := AwaitOutboxes(ctx, a, c, req.GetSpec(), func() {}); err != nil {
+	if err := AwaitSources(ctx, a, c, req.GetSpec(), func() {}); err != nil {
 		return nil, err
 	}
 	return awaitSettled(ctx, a, req, list, func(resp *spexv1.ListDeviationsResponse) bool {

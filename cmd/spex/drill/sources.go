@@ -12,9 +12,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// awaitOutboxes returns when Spex has the steps that are now in outboxes. A deviation has the time of its report, so the window of the
+// awaitSources returns when Spex has the steps that are now in its sources. A deviation has the time of its report, so the window of the
 // last fault stays open meanwhile. A failure fails the gates.
-func (d *drillWatch) awaitOutboxes(ctx context.Context, a *cli.App, faults []drill.Fault) {
+func (d *drillWatch) awaitSources(ctx context.Context, a *cli.App, faults []drill.Fault) {
 	if d.before == nil {
 		return
 	}
@@ -39,7 +39,7 @@ func (d *drillWatch) awaitOutboxes(ctx context.Context, a *cli.App, faults []dri
 	})
 	for _, name := range namespaces {
 		if err == nil && (d.only == "" || name == d.only) {
-			err = inNamespace(ctx, d.options, name, func(c *client.Client) error { return view.AwaitOutboxes(ctx, a, c, "", waiting) })
+			err = inNamespace(ctx, d.options, name, func(c *client.Client) error { return view.AwaitSources(ctx, a, c, "", waiting) })
 		}
 	}
 	if waited {
@@ -47,6 +47,6 @@ func (d *drillWatch) awaitOutboxes(ctx context.Context, a *cli.App, faults []dri
 	}
 	d.undelivered = ""
 	if err != nil {
-		d.undelivered = fmt.Sprintf("wait for the outboxes: %v", err)
+		d.undelivered = fmt.Sprintf("wait for the sources: %v", err)
 	}
 }

@@ -18,31 +18,31 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// outboxPause is the pause between two looks at the outboxes.
-const outboxPause = 250 * time.Millisecond
+// sourcePause is the pause between two looks at the sources.
+const sourcePause = 250 * time.Millisecond
 
-// A Finder is what AwaitOutboxes needs of a *client.Client.
+// A Finder is what AwaitSources needs of a *client.Client.
 type Finder interface {
 	FindDeviations(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
 }
 
-// AwaitOutboxes returns when Spex has all steps that are now in the outboxes of a specification, or of the namespace if spec is empty.
-// It does not wait for an outbox whose relay has stopped: the list of deviations names that one, and fails its gates.
+// AwaitSources returns when Spex has all steps that are now in the sources of a specification, or of the namespace if spec is empty.
+// It does not wait for a source that has stopped, or for a mapping that is far behind: the list of deviations names those.
 // It calls waiting before each pause.
-func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder, spec string, waiting func()) error {
-	return awaitSources(ctx, a, c, spec, settle.OutboxPrefix, waiting)
+func AwaitSources(ctx context.Context, a *cli.App, c Finder, spec string, waiting func()) error {
+	return awaitSources(ctx, a, c, spec, "", waiting)
 }
 
-// AwaitSources is like AwaitOutboxes, but also waits for each mapping, until it has read up to now or is listed as behind.
-func AwaitSources(ctx context.Context, a *cli.App, c Finder, spec string) error {
-	return awaitSources(ctx, a, c, spec, "", func() {})
+// AwaitOutboxes is AwaitSources for the outboxes of the namespace alone. It suits a caller whose mappings have just ended.
+func AwaitOutboxes(ctx context.Context, a *cli.App, c Finder) error {
+	return awaitSources(ctx, a, c, "", settle.OutboxPrefix, func() {})
 }
 
 // awaitSources waits for the sources whose names have a prefix.
 func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string, waiting func()) error {
 	req := &spexv1.ListDeviationsRequest{Spec: spec, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1, Settling: &spexv1.Settling{OnlyTime: true}}
 	var began *timestamppb.Timestamp
-	for waited := time.Duration(0); ; waited += outboxPause {
+	for waited := time.Duration(0); ; waited += sourcePause {
 		resp, err := c.FindDeviations(ctx, req)
 		if errors.Is(err, client.ErrFeatureLevel) || errors.Is(err, client.ErrInvalidArgument) { // an earlier release has no outboxes
 			return nil
@@ -66,12 +66,12 @@ func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string
 		case len(resp.GetFailures()) > 0 && waited >= noteAfter:
 			return &client.PartialError{Failures: resp.GetFailures()}
 		case waited >= settle.Longest:
-			return fmt.Errorf("the source %q still has steps after %s: look at its relay, at open transactions, and at the clock of its database", behind, waited)
+			return fmt.Errorf("the source %q still has steps after %s: look at its 'spex ingest', at open transactions, and at the clock of its database", behind, waited)
 		case waited == noteAfter:
 			a.Notef("waiting for the steps in the source %q", behind)
 		}
 		waiting()
-		if err := signal.Sleep(ctx, outboxPause); err != nil {
+		if err := signal.Sleep(ctx, sourcePause); err != nil {
 			return err
 		}
 	}

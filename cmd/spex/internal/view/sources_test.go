@@ -39,7 +39,7 @@ func TestAGateWaitsForTheSlowestOutbox(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := AwaitOutboxes(t.Context(), &cli.App{Stderr: io.Discard}, tt.lags, "", func() {})
+			err := AwaitOutboxes(t.Context(), &cli.App{Stderr: io.Discard}, tt.lags)
 			if time.Since(began) != tt.waits || (err != nil) != tt.fails {
 				t.Errorf("behind by %v: %v after %v", tt.lags, err, time.Since(began))
 			}
