@@ -34,8 +34,10 @@ type naiveRule struct {
 	refundNeeds []dataType
 	meta        map[string]string
 	// cautious chooses between two readings where the manual does not say whether a value is known. Spex may follow either.
-	// The cautious reading only ever turns a result into unchecked.
 	cautious bool
+	// strict is a second such choice: an unknown when or key makes a step unchecked, even if the rule holds there either way.
+	// Both choices together only ever turn a result into unchecked.
+	strict bool
 }
 
 func (g author) rule() naiveRule {
@@ -192,7 +194,7 @@ func (r naiveRule) resultIn(s scene) string {
 	case false:
 		return exempt
 	case nil:
-		if len(r.every) > 0 && !r.cautious && r.require.value(s) == true { // a key that holds either way does not need its when
+		if len(r.every) > 0 && !r.strict && r.require.value(s) == true { // a key that holds either way does not need its when
 			return exempt
 		}
 		return unchecked
@@ -214,7 +216,7 @@ func (r naiveRule) judge(step event, earlier []event) (result string, failed []k
 	default:
 		result, failed = r.judgeEvery(step, earlier)
 	}
-	needsKey := r.counted[step.action] || r.cautious && r.remembers(step)
+	needsKey := r.counted[step.action] || r.strict && r.remembers(step)
 	if needsKey && step.whole == "" && result != broken {
 		return unchecked, nil
 	}
@@ -293,13 +295,17 @@ func (r naiveRule) compareOn(trace []event) {
 	}
 	set, res, cautious := rules.New(m), rules.Result{}, r
 	cautious.cautious = true
+	mixed := cautious
+	cautious.strict = true
 	for i, step := range trace {
 		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, To: step.state, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: rules.DataOf(r.meta)})
 		got, gotKeys := r.outcome(res)
 		want, wantKeys := r.judge(step, trace[:i])
 		least, leastKeys := cautious.judge(step, trace[:i])
 		keysAgree := includes(wantKeys, gotKeys) && includes(gotKeys, leastKeys) && len(gotKeys) <= len(wantKeys)
-		if !means(want, got) && !means(least, got) || !keysAgree {
+		between, _ := mixed.judge(step, trace[:i])
+		resultAgrees := means(want, got) || means(least, got) || want == passed && means(between, got)
+		if !resultAgrees || !keysAgree {
 			r.Fatalf("%s\nis %q %v, want %q %v, or cautiously %q %v\nmeta %v\nsteps %v", doc, got, gotKeys, want, wantKeys, least, leastKeys, r.meta, trace[:i+1])
 		}
 		if want != least {
