@@ -77,6 +77,9 @@ func (r *rental) play(script string) {
 		case "restore", "move":
 			r.restore(words[0] == "move")
 			continue
+		case "retire":
+			r.retire()
+			continue
 		case "migrate":
 			r.apply(installFileAs(r, words[1], SpecKey{"default", "rental", 2}))
 			words = []string{"migrate", "a", "rental:2"}
@@ -110,6 +113,15 @@ func (r *rental) judge() {
 			Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: model.ReasonActionNotEnabled,
 			SpecVersion: 1, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion,
 		}))
+	}
+}
+
+// retire drops the first version, which the instance must have left.
+func (r *rental) retire() {
+	r.apply(ackCommand(r.shard.nextOutbox))
+	r.apply(dropCommand(rentalSpec))
+	if r.shard.spec(rentalSpec) != nil {
+		r.Fatalf("the first version is still in use after %s", r)
 	}
 }
 

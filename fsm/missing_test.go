@@ -77,6 +77,13 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"beyond the history and a migration", "rental", "begin; close t=20s" + forget + "; migrate rental2; pay t=10s missing=dropped", excused, ""},
 		{"beyond the history in two versions", "rental",
 			"begin" + returns + "; migrate rental2" + returns + forget + "; - t=10s missing=dropped", excused, ""},
+		{"in a retired version", "rental", "begin; close t=20s; migrate rental2; retire; pay t=10s missing=dropped", excused, ""},
+		{"beyond the history in a retired version", "rental",
+			"begin; close t=20s" + forget + "; migrate rental2; retire; pay t=10s missing=dropped", excused, ""},
+		{"beyond the history in a retired version and the next", "rental",
+			"begin" + returns + "; migrate rental2; retire" + returns + forget + "; - t=10s missing=dropped", excused, ""},
+		{"not a fault of a retired version that has another cause", "rental",
+			"begin; close t=20s" + forget + "; migrate rental2; retire; insure t=10s missing=dropped", "deviation " + marked, ""},
 
 		{"a restore", "rental", "begin; restore; close t=11m", excused, "close"},
 		{"a timeout after a restore", "rental", "begin; restore; wait", excused, "timeout"},

@@ -158,7 +158,7 @@ func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
 	for _, t := range x.explainedTransitions(versions) {
 		all := charges(ledger.Key{Kind: ledger.Step, Transition: t})
 		for _, c := range all {
-			version := versions.counting(t, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
+			version := x.counting(versions, t, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
 			a.takeBackOccurrence(version, occurrence{ref: StepRef{x.key, in.incarnation, c.Seq}, t: t, at: h.at(h.first).time, event: c.Happened})
 		}
 	}
@@ -167,33 +167,58 @@ func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
 // explainedTransitions returns the transitions that deviate in one of the versions, and that the missing steps would allow there.
 func (x excuser) explainedTransitions(versions eras) (explained []model.Transition) {
 	for _, e := range versions {
-		x.p = e.spec
-		if x.p.retired || x.p.deviations.Len() > floodFrom {
-			continue
+		then := x
+		if !e.spec.retired {
+			then.p = e.spec
 		}
-		for _, d := range x.p.deviations.Items() {
-			crossed := x.in.missing.Cross(x.p.graph(), nil, lack.Step{From: []string{d.t.From}, Leads: x.leads(&step{t: &d.t})})
-			if crossed.Explains() && !slices.Contains(explained, d.t) {
-				explained = append(explained, d.t)
+		for _, t := range x.deviating(e.spec) {
+			crossed := x.in.missing.Cross(then.p.graph(), nil, lack.Step{From: []string{t.From}, Leads: then.leads(&step{t: &t})})
+			if crossed.Explains() && !slices.Contains(explained, t) {
+				explained = append(explained, t)
 			}
 		}
 	}
 	return explained
 }
 
+// deviating returns the transitions of a version's deviations, unless they are a flood. The ledger has those of all retired versions.
+func (x excuser) deviating(p *specState) (list []model.Transition) {
+	if p.retired {
+		for _, e := range x.ledger.Of(p.key.Namespace, p.key.Name) {
+			if e.Key == retiredStepKey(p.key, e.Transition) {
+				list = append(list, e.Transition)
+			}
+		}
+		return list
+	}
+	if p.deviations.Len() > floodFrom {
+		return nil
+	}
+	for _, d := range p.deviations.Items() {
+		list = append(list, d.t)
+	}
+	return list
+}
+
 // counting returns the first version from a step on that still counts a transition. If none does, as after a split, it returns the
 // version of that step.
-func (all eras) counting(t model.Transition, seq uint64) SpecKey {
-	later := all[slices.IndexFunc(all, func(e era) bool { return seq <= e.last }):]
+func (x excuser) counting(versions eras, t model.Transition, seq uint64) SpecKey {
+	later := versions[slices.IndexFunc(versions, func(e era) bool { return seq <= e.last }):]
 	for _, e := range later {
-		if e.spec.retired { // the ledger has its counts
-			return e.spec.key
-		}
-		if d, listed := e.spec.deviations.Get(&deviation{t: t}); listed && d.count > 0 {
+		if x.counts(e.spec, t) {
 			return e.spec.key
 		}
 	}
 	return later[0].spec.key
+}
+
+// counts reports whether a version has a deviating step with a transition that is not withdrawn.
+func (x excuser) counts(p *specState, t model.Transition) bool {
+	if p.retired {
+		return x.ledger.Stands(retiredStepKey(p.key, t))
+	}
+	d, listed := p.deviations.Get(&deviation{t: t})
+	return listed && d.count > 0
 }
 
 func (x excuser) deviationID(k ledger.Key) string {

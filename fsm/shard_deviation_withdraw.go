@@ -55,7 +55,7 @@ func (s *judge) withdrawDeviation(version SpecKey, o occurrence) {
 	p := s.spec(version)
 	if p == nil || p.definition == nil { // it is retired, and the ledger has no consequences
 		if !consequence {
-			s.ledger.Add(ledger.Entry{Key: ledger.Key{Namespace: version.Namespace, Spec: version.Name, Kind: ledger.Step, Transition: o.t}, Withdrawn: 1})
+			s.ledger.Add(ledger.Entry{Key: retiredStepKey(version, o.t), Withdrawn: 1})
 		}
 		return
 	}

@@ -22,6 +22,11 @@ func (s *Shard) firstLedger() ledger.Ledger {
 	return l
 }
 
+// retiredStepKey returns the key under which a ledger counts a deviating transition of a retired version.
+func retiredStepKey(version SpecKey, t model.Transition) ledger.Key {
+	return ledger.Key{Namespace: version.Namespace, Spec: version.Name, Kind: ledger.Step, Transition: t}
+}
+
 // retireInto leaves to a ledger what deviated in a version that the shard drops. It is no less wrong because its instances are gone.
 func (p *specState) retireInto(l ledger.Ledger, level uint32) {
 	var names []string
@@ -31,9 +36,7 @@ func (p *specState) retireInto(l ledger.Ledger, level uint32) {
 		}
 	}
 	l.Retire(p.key.Namespace, p.key.Name, p.key.Version, names...)
-	key := func(t model.Transition) ledger.Key {
-		return ledger.Key{Namespace: p.key.Namespace, Spec: p.key.Name, Kind: ledger.Step, Transition: t}
-	}
+	key := func(t model.Transition) ledger.Key { return retiredStepKey(p.key, t) }
 	p.deviations.Scan(func(d *deviation) bool {
 		if d.withdrawn > 0 {
 			l.Add(ledger.Entry{Key: key(d.t), Withdrawn: d.withdrawn})

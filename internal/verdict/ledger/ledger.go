@@ -163,6 +163,12 @@ func (l Ledger) store(e *Entry) *Entry {
 	return old
 }
 
+// Stands reports whether the entry with a key has findings that are not withdrawn.
+func (l Ledger) Stands(k Key) bool {
+	e, ok := l.entries.Get(&Entry{Key: k})
+	return ok && e.Count > e.Withdrawn
+}
+
 // Of lists the entries of a namespace in order, of one specification unless spec is empty.
 func (l Ledger) Of(namespace, spec string) (list []*Entry) {
 	l.entries.Ascend(&Entry{Key: Key{Namespace: namespace, Spec: spec}}, func(e *Entry) bool {
