@@ -100,7 +100,8 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	x := excuser{&m.judge, p, rec.key, in}
 	first := x.firstAfter(missing)
 	var v *revision
-	if in.migrated < first && first <= in.seq && m.moves(p, in) { // a replay knows only the present version
+	inReach := in.migrated < first && !x.anyForgotten(missing) // a replay knows only the present version and the history
+	if inReach && first <= in.seq && m.moves(p, in) {
 		v = m.revise(rec, p, &draft, first)
 	}
 	in.missing = draft.missing

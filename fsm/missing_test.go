@@ -207,3 +207,45 @@ func TestALateStepThatMovesNothingIsStored(t *testing.T) {
 		t.Errorf("%d of 5 steps are stored", v.Seq)
 	}
 }
+
+func TestAMissingStepExplainsAForgottenStepDuringAFlood(t *testing.T) {
+	r := newRental(t, "rental", feature.MissingSteps)
+	other := func(line string) {
+		r.apply(timedLine(args{s: &scenario{T: t, now: r.now}, at: line, words: strings.Fields(line)}, r.shard))
+	}
+	for i := range floodFrom {
+		other(fmt.Sprintf("init b%d rental:1 t=1s", i))
+		other(fmt.Sprintf("see b%d unknown%d - t=2s", i, i))
+	}
+	r.play("begin; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30))
+	if n := len(r.accusations()); n != floodFrom+1 {
+		t.Fatalf("%d accusations before the mark, want %d", n, floodFrom+1)
+	}
+
+	r.play("pay t=10s missing=dropped")
+	if got := r.accusations(); len(got) != floodFrom || slices.Contains(got, "close") {
+		t.Errorf("got %v, want only the steps of the other instances", got)
+	}
+}
+
+// At some lengths, the history begins right after a saved state, so that a replay of all kept steps is possible.
+func TestAMissingStepExplainsAFindingAtEveryDistance(t *testing.T) {
+	findings := []struct{ name, steps, missing string }{
+		{"a step", "; close t=20s", "pay"},
+		{"a rule", "; credit n=1 t=20s", "charge"},
+		{"a repeated rule", strings.Repeat("; credit n=1 t=20s", 10), "charge"},
+	}
+	for _, f := range findings {
+		for distance := range 42 {
+			r := newRental(t, "rental", feature.MissingSteps)
+			r.play("begin" + f.steps + strings.Repeat("; charge n=0 t=30s", distance))
+			if len(r.accusations()) == 0 {
+				t.Fatalf("%s is not accused before the mark", f.name)
+			}
+			r.play(f.missing + " t=10s missing=dropped")
+			if got := r.outcome(); !strings.HasPrefix(got, "(lacks)") {
+				t.Errorf("%s, and %d more steps: got %q, want the mark and no accusation", f.name, distance, got)
+			}
+		}
+	}
+}

@@ -122,19 +122,29 @@ func (a *adopter) takeBackFinding(f *typesv1.Finding) *typesv1.Finding {
 	return f
 }
 
+// forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.
+func (x excuser) forgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
+	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.in.history.has(c.Seq) }
+	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
+}
+
+// anyForgotten reports whether a finding follows a missing step, and has left the history. Later findings of its deviation may be kept.
+func (x excuser) anyForgotten(m *statev1.MissingStep) bool {
+	left := func(c *statev1.Charge) bool { return c.Seq != 0 && !x.in.history.has(c.Seq) }
+	return slices.ContainsFunc(x.in.involved.GetList(), func(one *statev1.Involvement) bool {
+		return impact.Since(one) >= m.From && slices.ContainsFunc(one.Charges, left)
+	})
+}
+
 // withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
 func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
 	in, h := x.in, &x.in.history
-	forgotten := func(one *statev1.Involvement) bool {
-		kept := func(c *statev1.Charge) bool { return c.Seq == 0 || h.has(c.Seq) }
-		return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
-	}
-	if !slices.ContainsFunc(in.involved.GetList(), forgotten) {
+	if !x.anyForgotten(m) {
 		return
 	}
 	charges := func(k ledger.Key) []*statev1.Charge {
 		id := x.deviationID(k)
-		if !forgotten(impact.Find(in.involved, id)) {
+		if !x.forgotten(impact.Find(in.involved, id), m) {
 			return nil
 		}
 		x.excuse(&typesv1.Finding{})
@@ -164,7 +174,7 @@ func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
 	}
 }
 
-// explainedTransitions returns the transitions that deviate in one of the versions, and that the missing steps would allow there.
+// explainedTransitions returns the instance's deviating transitions that the missing steps would allow in their version.
 func (x excuser) explainedTransitions(versions eras) (explained []model.Transition) {
 	for _, e := range versions {
 		then := x
@@ -172,6 +182,10 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 			then.p = e.spec
 		}
 		for _, t := range x.deviating(e.spec) {
+			id := x.deviationID(ledger.Key{Kind: ledger.Step, Transition: t})
+			if impact.Find(x.in.involved, id) == nil { // spares a search for each deviation of a flood
+				continue
+			}
 			crossed := x.in.missing.Cross(then.p.graph(), nil, lack.Step{From: []string{t.From}, Leads: then.leads(&step{t: &t})})
 			if crossed.Explains() && !slices.Contains(explained, t) {
 				explained = append(explained, t)
@@ -181,7 +195,7 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 	return explained
 }
 
-// deviating returns the transitions of a version's deviations, unless they are a flood. The ledger has those of all retired versions.
+// deviating returns the transitions of a version's deviations. The ledger has those of all retired versions.
 func (x excuser) deviating(p *specState) (list []model.Transition) {
 	if p.retired {
 		for _, e := range x.ledger.Of(p.key.Namespace, p.key.Name) {
@@ -190,9 +204,6 @@ func (x excuser) deviating(p *specState) (list []model.Transition) {
 			}
 		}
 		return list
-	}
-	if p.deviations.Len() > floodFrom {
-		return nil
 	}
 	for _, d := range p.deviations.Items() {
 		list = append(list, d.t)
