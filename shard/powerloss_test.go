@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -41,7 +42,7 @@ type powerCluster struct {
 
 // powerDisk is the disk of a node.
 type powerDisk struct {
-	fs    *vfs.MemFS
+	fs    *crashfs.FS
 	store *store.Store
 	// sync is how long a sync of the log takes at least. The clock is fake.
 	sync atomic.Int64
@@ -77,7 +78,7 @@ func newPowerCluster(t *testing.T, seed uint64, logs func(asyncLog) asyncLog, id
 	})
 	for _, id := range ids {
 		p.nodes[id] = &testNode{id: id}
-		p.disks[id] = &powerDisk{fs: vfs.NewCrashableMem()}
+		p.disks[id] = &powerDisk{fs: crashfs.New()}
 		p.power(id)
 	}
 	return p

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -35,7 +36,7 @@ type stateCluster struct {
 
 // stateDisk is the disk of a node, and the machine that runs on it.
 type stateDisk struct {
-	fs *vfs.MemFS
+	fs *crashfs.FS
 	// hook, if set, is called before each change of a file. An error fails the change.
 	hook    atomic.Pointer[func(errorfs.Op) error]
 	machine *diskstate.Machine
@@ -55,7 +56,7 @@ func newStateCluster(t testing.TB, level uint32, configure func(*Config), ids ..
 		}
 	}, ids...)
 	for _, id := range ids {
-		c.nodes[id], c.disks[id] = &testNode{id: id, stores: memoryStores()}, &stateDisk{fs: vfs.NewCrashableMem()}
+		c.nodes[id], c.disks[id] = &testNode{id: id, stores: memoryStores()}, &stateDisk{fs: crashfs.New()}
 	}
 	return c
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 
@@ -38,7 +39,7 @@ type outages struct {
 
 // image is what one power loss has left.
 type image struct {
-	fs       *vfs.MemFS
+	fs       *crashfs.FS
 	log      []*raft.Log
 	snapshot *raft.SnapshotMeta
 	data     []byte

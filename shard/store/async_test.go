@@ -13,18 +13,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // heldDisk is a disk whose syncs of Pebble's log wait while it is held.
 type heldDisk struct {
-	fs   *vfs.MemFS
+	fs   *crashfs.FS
 	gate atomic.Pointer[chan struct{}]
 }
 
 func newHeldDisk(o *Options) *heldDisk {
-	d := &heldDisk{fs: vfs.NewCrashableMem()}
+	d := &heldDisk{fs: crashfs.New()}
 	o.FS = errorfs.Wrap(d.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if gate := d.gate.Load(); gate != nil && filepath.Ext(op.Path) == ".log" &&
 			(op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {
@@ -138,14 +139,14 @@ func TestPowerLossKeepsAsynchronousAppends(t *testing.T) {
 	long.Only(t)
 	for seed := range seed.Range(4) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
-		dir, o, fs := t.TempDir(), opts(t), vfs.NewCrashableMem()
+		dir, o, fs := t.TempDir(), opts(t), crashfs.New()
 		o.FS, o.markStep = fs, 100
 		s, err := Open(dir, o)
 		must(t, err)
 		g := mustGroup(t, s, 7)
 		setTerm(t, g, 1)
 		type moment struct {
-			image       *vfs.MemFS
+			image       *crashfs.FS
 			synced, end uint64
 		}
 		var moments []moment

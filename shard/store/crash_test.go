@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
 
@@ -283,8 +284,8 @@ func TestPowerLossKeepsWhatWasAcknowledged(t *testing.T) {
 	for seed := range seed.Range(8) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		dir := t.TempDir()
-		fs := vfs.NewCrashableMem()
-		var images []*vfs.MemFS
+		fs := crashfs.New()
+		var images []*crashfs.FS
 		var last []uint64
 		o := opts(t)
 		o.FS = fs

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 )
@@ -30,7 +31,7 @@ type world struct {
 	t    *testing.T
 	rnd  *rand.Rand // chooses the operations
 	dir  string
-	fs   *vfs.MemFS
+	fs   *crashfs.FS
 	s    *Store
 	term uint64
 
@@ -43,7 +44,7 @@ type world struct {
 // the log store knows its directory by that name.
 type crashed struct {
 	copy string // a copy of dir
-	fs   *vfs.MemFS
+	fs   *crashfs.FS
 	at   string
 }
 
@@ -190,7 +191,7 @@ func TestNoCrashLeavesALogBelowItsMark(t *testing.T) {
 	for run := range uint64(*markRuns) {
 		rnd := rand.New(rand.NewPCG(*markSeed+run, 3))
 		dir := filepath.Join(t.TempDir(), "data")
-		next := crashed{copy: t.TempDir(), fs: vfs.NewCrashableMem(), at: fmt.Sprintf("the beginning of run %d", run)}
+		next := crashed{copy: t.TempDir(), fs: crashfs.New(), at: fmt.Sprintf("the beginning of run %d", run)}
 		term := uint64(1)
 		for range 4 {
 			w := power(t, dir, next, rnd, term)

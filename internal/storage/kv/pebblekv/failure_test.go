@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/testkit/crashfs"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 
@@ -49,7 +50,7 @@ func writeFile(t testing.TB, files vfs.FS, path string, data []byte) {
 // crash is what a power loss has left, with the contents that the store and its clone may have.
 type crash struct {
 	during        string
-	files         *vfs.MemFS
+	files         *crashfs.FS
 	before, after content
 	cloned        bool
 }
@@ -97,7 +98,7 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 // crashEverywhere uses a store, and copies the disk before each operation, with some percent of what is not synced.
 func crashEverywhere(t *testing.T, unsynced []int) (crashes []crash, cloned content) {
 	var mu sync.Mutex // guards now, r and crashes
-	mem, r := vfs.NewCrashableMem(), rand.New(rand.NewPCG(1, 2))
+	mem, r := crashfs.New(), rand.New(rand.NewPCG(1, 2))
 	now := crash{after: content{}}
 	record := func() {
 		for _, percent := range unsynced {
@@ -283,8 +284,8 @@ func TestWritesWaitForCompactions(t *testing.T) {
 }
 
 // damageable returns a disk with a closed store in /s.
-func damageable(t *testing.T) (*vfs.MemFS, content) {
-	mem, r := vfs.NewCrashableMem(), rand.New(rand.NewPCG(3, 4))
+func damageable(t *testing.T) (*crashfs.FS, content) {
+	mem, r := crashfs.New(), rand.New(rand.NewPCG(3, 4))
 	s, want := open(t, share(t, mem), "/s"), content{}
 	for i := range 3 {
 		b := content{kv.Head: noise(r, 500), "ra": noise(r, 2000), fmt.Sprint("rk", i): noise(r, 2000), "rz": "z"}.batch()
