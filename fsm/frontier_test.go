@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -135,7 +136,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 		}
 	}
 	// The rarest kind comes about once in a hundred runs.
-	for range 10 {
+	for range seed.Rounds(10) {
 		rapid.Check(t, property)
 	}
 	for _, kind := range []string{"NONE false", "NONE true", "FORBIDDEN false", "FORBIDDEN true", "NOT_EQUIVALENT false"} {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 // draw draws a random system of 1 to 6 states and labels up to 3, where 0 is tau.
@@ -22,7 +24,7 @@ func draw(t *rapid.T, name string) *LTS {
 
 // rounds runs a property several times as often as rapid does by default.
 func rounds(t *testing.T, n int, property func(*rapid.T)) {
-	for range n {
+	for range seed.Rounds(n) {
 		rapid.Check(t, property)
 	}
 }

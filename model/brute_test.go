@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/spec"
 )
@@ -155,7 +156,7 @@ type fataler interface{ Fatalf(string, ...any) }
 // Every verdict is that of the definition, whichever rule finds it.
 func TestJudgeIsTheDefinition(t *testing.T) {
 	reasons := map[string]int{}
-	for range 6 {
+	for range seed.Rounds(6) {
 		rapid.Check(t, func(t *rapid.T) {
 			s, m := drawPair(t)
 			checkJudgements(t, s, m, rapid.SliceOfN(rapid.SliceOfN(rapid.SampledFrom(additions(m)), 0, 2), 1, 3).Draw(t, "pending"), reasons)

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/lts"
 )
 
@@ -247,7 +248,7 @@ func TestMCFMeansTheSame(t *testing.T) {
 	for _, e := range equivalences {
 		t.Run(e.String(), func(t *testing.T) {
 			checked := 0
-			for range 6 {
+			for range seed.Rounds(6) {
 				rapid.Check(t, func(t *rapid.T) {
 					l := draw(t, 8)
 					c := &mcfChecker{t: t, l: l, silent: closure(l)}

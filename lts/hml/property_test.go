@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/lts"
 )
 
@@ -21,7 +22,7 @@ func TestFormulasTellApartAtTheLeastDepth(t *testing.T) {
 		t.Run(e.String(), func(t *testing.T) {
 			formulas, equivalent, deepest := 0, 0, 0
 			runs := long.Pick(2, 8)
-			for i := range runs {
+			for i := range seed.Rounds(runs) {
 				rapid.Check(t, func(t *rapid.T) {
 					l := draw(t, 7)
 					if i%2 == 1 {
@@ -65,7 +66,7 @@ func TestFormulasTellApartAtTheLeastDepth(t *testing.T) {
 
 // The last level of the definition is branching bisimilarity as the engine decides it.
 func TestLevelsEndAtBranchingBisimilarity(t *testing.T) {
-	for range 10 {
+	for range seed.Rounds(10) {
 		rapid.Check(t, func(t *rapid.T) {
 			l := draw(t, 8)
 			rounds := oracle(l, lts.Branching)
@@ -86,7 +87,7 @@ func TestLevelsEndAtBranchingBisimilarity(t *testing.T) {
 func TestNoConditionIsSuperfluous(t *testing.T) {
 	for _, e := range equivalences {
 		conditions := 0
-		for range 10 {
+		for range seed.Rounds(10) {
 			rapid.Check(t, func(t *rapid.T) {
 				l := choices(rapid.Uint64().Draw(t, "seed"))
 				f, err := Distinguish(l, 0, 1, e)

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/lts"
 )
 
@@ -66,7 +67,7 @@ func TestTextAndWordsOfRandomFormulas(t *testing.T) {
 	}
 	lists := 0
 	for _, e := range equivalences {
-		for range 40 {
+		for range seed.Rounds(40) {
 			rapid.Check(t, func(t *rapid.T) {
 				f := anyFormula(t, e)
 				words := f.Words(&alphabet, "the specification", "the implementation")

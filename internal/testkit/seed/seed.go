@@ -3,6 +3,7 @@
 package seed
 
 import (
+	"flag"
 	"fmt"
 	"iter"
 	"os"
@@ -28,6 +29,25 @@ func Range(n int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for i := range uint64(n) {
 			if !yield(First() - 1 + i) {
+				return
+			}
+		}
+	}
+}
+
+// Rounds counts from 0 to n - 1, and gives package rapid another seed in each round. With RAPID_SEED, a plain loop around rapid.Check
+// would try the same cases n times. The first round keeps the given seed, so that it repeats a failure. The test must not be parallel.
+func Rounds(n int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		value := flag.Lookup("rapid.seed").Value.(flag.Getter)
+		set := func(seed uint64) { _ = value.Set(strconv.FormatUint(seed, 10)) } // never fails for a number
+		given := value.Get().(uint64)
+		defer set(given)
+		for round := range n {
+			if given != 0 { // 0 lets rapid draw a seed
+				set(given + uint64(round)<<32)
+			}
+			if !yield(round) {
 				return
 			}
 		}
