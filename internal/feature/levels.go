@@ -209,6 +209,8 @@ const (
 	InstanceID = 11
 	// Links: a command can depend on the success of an earlier one in its entry.
 	Links = 11
+	// ExpiredOrigin: a forbidden step has consequences again once its acceptance has ended.
+	ExpiredOrigin = 11
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -65,6 +65,21 @@ func TestOracleInProcess(t *testing.T) {
 	})
 }
 
+func TestOracleOfRareAcceptances(t *testing.T) {
+	seeds := []int{
+		490794620, // the next version allows an accepted step without specifying it
+		490795081, // the next version specifies an accepted step, and is sealed
+		490794933, // an acceptance expires between two consequences of its step
+	}
+	inBubble(t, func(t *testing.T) {
+		f := inProcess(t, "")
+		defer f.m.Close()
+		for _, l := range runTrials(t, f, seeds, 4, map[string]int{}, func(int) {}) {
+			l.checkSurfaces()
+		}
+	})
+}
+
 func TestOracleOfLearnedModels(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		occurred := map[string]int{}

@@ -65,8 +65,12 @@ func (d dice) revise(old *rulebook) *rulebook {
 		}
 		r.parts = append(r.parts, withMove(list, d.move(p, d.IntN(2), d.IntN(4))))
 	}
-	// What the new version allows needs no acceptance.
-	maps.DeleteFunc(r.accepted, func(m move, _ time.Time) bool { return slices.Contains(r.targets(m.from, m.action), m.to) })
+	// The new version inherits all acceptances, except for steps that it specifies, or that it forbids and the old version allowed.
+	allows := func(version *rulebook, m move) bool { return slices.Contains(version.targets(m.from, m.action), m.to) }
+	maps.DeleteFunc(r.accepted, func(m move, _ time.Time) bool {
+		_, rule := (&rulebook{parts: r.parts}).judge(m)
+		return rule == "specified" || allows(old, m) && !allows(r, m)
+	})
 	return r
 }
 
