@@ -50,7 +50,7 @@ var only = map[string][]string{
 	"github.com/hashicorp/raft-boltdb/v2": {"shard/store"},
 	"go.etcd.io/bbolt":                    {"shard/store"},
 	"github.com/cockroachdb/pebble/v2":    {"shard/store", "client/local", "internal/storage/kv/pebblekv", "internal/ingest/rows"},
-	"github.com/cockroachdb/pebble/v2/":   {"shard/store", "client/local", "internal/sys/filesys", "internal/storage/kv/pebblekv", "internal/ingest/rows"},
+	"github.com/cockroachdb/pebble/v2/":   {"shard/store", "client/local", "internal/sys/filesys", "internal/storage/kv/pebblekv", "internal/ingest/rows", "internal/testkit/crashfs"},
 	"github.com/hashicorp/memberlist":     {"cluster/gossip", "internal/testkit/memnet"},
 	"github.com/buraksezer/consistent":    {"ring"},
 	"github.com/spf13/":                   {"cmd/"},
