@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -203,6 +204,40 @@ func TestFindingsWaitForBacklogsAndSources(t *testing.T) {
 		time.Sleep(8 * time.Second)
 		d.wantMessages("deviation untimed 1", "rule_broken heavy 1")
 		d.wantAlerts(2)
+	})
+}
+
+func TestFindingsWaitThroughTheRetirementOfTheirVersion(t *testing.T) {
+	inDepot(t, 1, 0, func(d depot) {
+		stopped := &spexv1.SetWatermarkRequest{Source: "scales", Specs: []string{"parcel"}, ReadUntil: timestamppb.New(time.Now().Add(-time.Second))}
+		if _, err := d.cl.SetWatermark(testContext(d), stopped); err != nil {
+			d.Fatal(err)
+		}
+		pack := d.sendsUnpacked("queued")
+		d.did("heavy", time.Now().Add(-6*time.Second), "begin", "pack", "send", "bill")
+		for n := range fsm.DefaultSpecVersions {
+			newer := fmt.Sprintf("%stransition_timeout: %dh\n", parcelSpec, n+1)
+			if _, err := d.cl.ApplyYAML(testContext(d), "parcel.yaml", []byte(newer)); err != nil {
+				d.Fatal(err)
+			}
+		}
+		if got, err := d.cl.MigrateInstances(testContext(d), "parcel"); err != nil || got.Moved != 2 {
+			d.Fatalf("the migration gives %+v: %v", got, err)
+		}
+		time.Sleep(2 * time.Minute)
+		list := d.list(nil).GetList()
+		if len(list) != 2 || list[0].GetSpecVersion() != 0 || list[1].GetSpecVersion() != 0 {
+			d.Fatalf("want two deviations of a retired version: %v", list)
+		}
+		if settled := d.list(settle.AwaitNone()).GetList(); len(settled) > 0 {
+			d.Errorf("these have settled: %v", settled)
+		}
+		d.wantAlerts(0)
+
+		pack()
+		time.Sleep(settle.Longest)
+		d.wantAlerts(1)
+		d.wantMessages("rule_broken heavy 1")
 	})
 }
 

@@ -1,6 +1,7 @@
 package deviations
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -139,14 +140,14 @@ func (y *young) read(lost uint64) {
 				continue
 			}
 			key, _ := ledger.KeyOf(r)
-			d := y.parts[partKey{triage.ID(key), key.Version}]
+			d := y.partOf(key)
 			switch unsettled := isYoung && r.GetRevisable(); {
 			case withdrawn[settle.FindingOfRecord(r)]:
 			case key.Kind == ledger.Unchecked && unsettled:
 				y.unchecked[ruleName{spec, key.Rule}]++
 			case unsettled && r.GetTime() <= y.backupTime:
 				countUnsettled(y.restoredPart(key), r)
-			case unsettled && d == nil && !triage.Selects(y.req, key): // the estimate for a deviation is that of the whole list
+			case unsettled && d == nil: // the estimate must not depend on which deviations the request selects
 				y.revised[spec] = true
 			case key.Kind == ledger.Unchecked, d == nil:
 			case !unsettled:
@@ -162,6 +163,12 @@ func (y *young) read(lost uint64) {
 		}
 		next, more = page.Through, page.More
 	}
+}
+
+// partOf returns the part that counts a finding, or nil. The findings of a retired version are counted under version 0.
+func (y *young) partOf(key ledger.Key) *spexv1.DeviationInfo {
+	id := triage.ID(key)
+	return cmp.Or(y.parts[partKey{id, key.Version}], y.parts[partKey{id, 0}])
 }
 
 func countUnsettled(d *spexv1.DeviationInfo, r *statev1.ReportRecord) {
