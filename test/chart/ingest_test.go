@@ -158,6 +158,22 @@ func TestRelayOfAnOutbox(t *testing.T) {
 	}
 }
 
+func TestCopiesWithACommonVolumeAreNotSpread(t *testing.T) {
+	for volume, want := range map[string]bool{
+		`"secret": {"secretName": "kafka"}`:              true,
+		`"persistentVolumeClaim": {"claimName": "logs"}`: false,
+		`"hostPath": {"path": "/var/log/shop"}`:          false,
+	} {
+		volumes := fmt.Sprintf(`[{"name": "a", %s}, {"name": "b", "emptyDir": {}}]`, volume)
+		docs := render(t, "--set-json", `ingest=[{"mapping": "name: shop", "replicas": 2, "extraVolumes": `+volumes+`}]`)
+		pod := named[*appsv1.Deployment](t, docs, "x-spex-ingest-shop").Spec.Template.Spec
+		spread := pod.Affinity != nil || len(pod.TopologySpreadConstraints) > 0
+		if spread != want {
+			t.Errorf("with %s, the copies are spread: %t, want %t", volume, spread, want)
+		}
+	}
+}
+
 func ingestRules(t *testing.T) []monitoringv1.Rule {
 	return readFile[monitoringv1.PrometheusRuleSpec](t, "ingest_rules.yaml").Groups[0].Rules
 }

@@ -25,6 +25,9 @@
 {{- $name := print $prefix (replace "_" "-" $mapping) }}
 {{- $copies := printf "%s\nspex/mapping: %q" $selector $mapping }}
 {{- $replicas := dig "replicas" 1 . | int }}
+{{- /* A claim or a host's directory may be usable on one machine only. */}}
+{{- $bound := false }}
+{{- range .extraVolumes }}{{ $bound = or $bound .persistentVolumeClaim .hostPath }}{{ end }}
 {{- if hasKey $taken $name }}{{ fail (printf "ingest[%d]: another mapping is also named %s" $i $mapping) }}{{ end }}
 {{- $_ := set $taken $name true }}
 {{- if and $.Values.auth.adminTokenSecret (not .tokenSecret) }}
@@ -75,7 +78,7 @@ spec:
       {{- end }}
       {{- if hasKey . "affinity" }}
       affinity: {{- toYaml .affinity | nindent 8 }}
-      {{- else if gt $replicas 1 }}
+      {{- else if and (gt $replicas 1) (not $bound) }}
       {{- include "spex.spreadCopies" (dict "Values" $.Values "copies" $copies) | nindent 6 }}
       {{- end }}
       containers:
