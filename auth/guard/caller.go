@@ -209,7 +209,7 @@ func (g *Guard) recheckHeld() {
 			c.rights.Store(auth.None)
 			continue
 		case errors.Is(err, errUnknown):
-			err = fmt.Errorf("%s was revoked: an admin creates a new one with `spex token create`", c.proof)
+			err = fmt.Errorf("%s was revoked: an admin creates a new one with `spex token create`, or adds one to the token files of the nodes", c.proof)
 		}
 		e := fsm.Errorf(typesv1.Reason_REASON_UNAUTHENTICATED, "the stream ends: %v", err)
 		e.NotApplied = false // the last steps of the stream may have been applied

@@ -247,7 +247,7 @@ func (g *Guard) findNow(ctx context.Context, p proof) (auth.Holder, error) {
 		if closed != nil {
 			return h, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s is not known yet, since the cluster waits for a restore: try again after `spex restore --tokens`, or use a token of --admin-token-file", p)
 		}
-		err = fmt.Errorf("the cluster does not know %s: it was revoked, or is for another cluster. An admin creates a new one with `spex token create`", p)
+		err = fmt.Errorf("the cluster does not know %s: it was revoked, or is for another cluster. An admin creates a new one with `spex token create`, or adds one to the token files of the nodes", p)
 	}
 	return h, unauthenticated(err)
 }

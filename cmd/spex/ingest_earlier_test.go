@@ -53,6 +53,8 @@ steps: [{spec: job, when: 'e.status in ["created", "active"]', id: e.job, state:
 
 	s.says("deviations", 0)
 	line := regexp.MustCompile(`\b[0-9a-f]{10}\b`).FindString(s.sh.stdout.String())
+	s.says("deviations instances "+line, 3, "'spex deviations "+line+"' shows it")
+	s.says("deviations "+line, 0, "no step of its mapping knows")
 	s.says("deviations mark fixed "+line, 0)
 	s.sh.stdin = statusLines("4:created 4:viewed")
 	s.says(gate, 1)
