@@ -114,6 +114,16 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 	for key, sum := range l.deviations(time.Time{}) {
 		listed[key.move] = worseOf(listed[key.move], sum.conformance)
 	}
+	// The message about an unclear step may leave before a consequence makes its deviation forbidden.
+	unclear := map[move]bool{}
+	for _, steps := range l.histories {
+		for _, s := range steps {
+			if s.GetConformance() == "unclear" {
+				unclear[l.listedAs(stepMove(s))] = true
+			}
+		}
+	}
+	worstTold := map[move]string{}
 	got, repeated := map[string]uint64{}, map[string]bool{}
 	for _, e := range events {
 		if e.Data.Spec != l.spec || repeated[e.ID] {
@@ -122,8 +132,20 @@ func (l *ledger) checkNotifications(events []receivedEvent) {
 		repeated[e.ID] = true
 		kind := strings.TrimPrefix(e.Type, "com.github.spexio.spex.")
 		got[kind] += e.Data.NewCount
-		if t := e.Data.Transition; t != nil && kind == "deviation" && e.Data.Conformance != listed[l.listedAs(move{t.From, t.Action, t.To})] {
+		t := e.Data.Transition
+		if t == nil || kind != "deviation" {
+			continue
+		}
+		m := l.listedAs(move{t.From, t.Action, t.To})
+		worstTold[m] = worseOf(worstTold[m], e.Data.Conformance)
+		early := e.Data.Conformance == "unclear" && unclear[m]
+		if !early && e.Data.Conformance != listed[m] {
 			l.failf("%s: a message differs from the histories\n%+v\n%+v", l.spec, *t, e.Data)
+		}
+	}
+	for m, told := range worstTold {
+		if told != listed[m] {
+			l.failf("%s: the worst message about %+v says %s, and the histories say %s", l.spec, m, told, listed[m])
 		}
 	}
 	if n := l.totals(); got["deviation"] != n["forbidden"]+n["unclear"] || got["new"] != n["new"] || got["lost"] != n["lost"] {
