@@ -30,6 +30,8 @@ type followedLog struct {
 	// rest is the end of the last line, which is not written yet.
 	rest      string
 	rotations int
+	// events numbers the events. Otherwise two files could begin with the same event, which would count once.
+	events int
 	// histories has the state of each step, with "!" after a forbidden one.
 	histories map[string][]string
 }
@@ -70,7 +72,8 @@ func (l *followedLog) write(n int) {
 		if step != "" {
 			l.histories[id] = append(l.histories[id], step)
 		}
-		text += fmt.Sprintf(`{"job":%q,"status":"%c"}`+"\n", id, state)
+		l.events++
+		text += fmt.Sprintf(`{"n":%d,"job":%q,"status":"%c"}`+"\n", l.events, id, state)
 	}
 	cut := len(text) - min(n, 1)*9
 	_, err := l.file.WriteString(text[:cut])
