@@ -25,6 +25,8 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"a step with a higher version", "rental", "begin; pay t=20s v=1 missing=refused; close t=10s v=2", excused, ""},
 		{"not one with a lower version", "rental", "begin; pay t=10s v=2 missing=refused; close t=20s v=1", "close (lacks)", ""},
 		{"a step before a migration", "errand", "begin; close t=20s; migrate errand2; pay t=10s", excused, ""},
+		{"a step before a migration, by a late one that fits at the end", "rental",
+			"begin; pay t=5s; lend t=8s; lend t=20s; migrate rental2; charge n=1; return t=10s; return t=11m", excused, ""},
 		{"not another action", "rental", "begin; charge t=10s missing=refused; close t=20s", "close (lacks)", ""},
 		{"past a step that keeps the state", "rental", "begin; pay t=10s missing=refused; charge n=1 t=20s; close t=30s", excused, ""},
 		{"only once", "rental", "begin; pay t=5s; lend t=10s missing=refused; return t=20s; return t=30s", "return " + excused, ""},

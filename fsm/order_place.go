@@ -121,7 +121,7 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 	switch {
 	case req.overtaken, err != nil, s.tooOldFor(rec, c), len(steps) > 1, len(steps) == 1 && !s.fitsAtEnd(p, rec.live, steps[0], req, near):
 		return s.dropLate(rec, p, c, *req), true
-	case len(steps) == 1 && s.misleadsAtEnd(p, rec.live, steps[0].t, req):
+	case len(steps) == 1 && s.misleadsAtEnd(p, rec, steps[0].t, req):
 		return s.dropLate(rec, p, c, *req), true
 	case len(steps) == 1 && !near:
 		s.countUnplaced(rec, c)
@@ -138,7 +138,8 @@ func (s *Shard) takeUnplaced(rec *record, p *specState, c *statev1.Step, req *re
 
 // misleadsAtEnd reports whether a late step that seems to fit at the end could make a correct instance deviate from there: it would
 // open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
-func (s *judge) misleadsAtEnd(p *specState, in *instance, t model.Transition, req *request) bool {
+func (s *judge) misleadsAtEnd(p *specState, rec *record, t model.Transition, req *request) bool {
+	in := rec.live
 	if s.entry.level < feature.MissingSteps || !p.table().HasAction(t.Action) {
 		return false
 	}
@@ -156,7 +157,8 @@ func (s *judge) misleadsAtEnd(p *specState, in *instance, t model.Transition, re
 		return false
 	}
 	violates := in.trail != nil && len(in.trail.violations) > 0
-	return violates || len(in.missing) > 0
+	violatedEarlier := slices.ContainsFunc(rec.earlier, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
+	return violates || violatedEarlier || len(in.missing) > 0
 }
 
 // mayPrecedeFault reports whether a step may have happened before a faulty one that no replay can move: that step has no event time
