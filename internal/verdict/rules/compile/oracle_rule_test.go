@@ -302,6 +302,8 @@ func (r naiveRule) compareOn(trace []event) {
 		got, gotKeys := r.outcome(res)
 		want, wantKeys := r.judge(step, trace[:i])
 		least, leastKeys := cautious.judge(step, trace[:i])
+		// Only a key that fails in both readings must be reported. The cautious reader may see a key that no step has named.
+		leastKeys = slices.DeleteFunc(leastKeys, func(k key) bool { return !slices.Contains(wantKeys, k) })
 		keysAgree := includes(wantKeys, gotKeys) && includes(gotKeys, leastKeys) && len(gotKeys) <= len(wantKeys)
 		between, _ := mixed.judge(step, trace[:i])
 		resultAgrees := means(want, got) || means(least, got) || want == passed && means(between, got)
