@@ -64,7 +64,7 @@ func TestCyclesLeaveNothingBehind(t *testing.T) {
 	a.checkAlive()
 	for nd, was := range before {
 		is := after[nd]
-		if is.files > was.files+10 || is.threads > was.threads+10 || is.resident > was.resident*3/2+32<<20 || is.disk > was.disk+maxDiskGrowth {
+		if len(is.files) > len(was.files)+10 || is.threads > was.threads+10 || is.resident > was.resident*3/2+32<<20 || is.disk > was.disk+maxDiskGrowth {
 			t.Errorf("%s grew over 100 cycles: it had %+v and has %+v", nd.name, was, is)
 		}
 	}
@@ -79,7 +79,8 @@ const maxDiskGrowth = 8 << 20
 
 // usage describes the resources of a process.
 type usage struct {
-	files, threads int
+	files          []string
+	threads        int
 	resident, disk int64 // bytes
 }
 
@@ -110,10 +111,13 @@ func usageOf(pid int) (usage, error) {
 	var u usage
 	seen := map[string]bool{}
 	for _, f := range files {
-		path, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, f.Name())) // one that has just been closed counts
+		path, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, f.Name()))
+		if errors.Is(err, fs.ErrNotExist) { // it has just been closed, as many tables are after a compaction
+			continue
+		}
 		leaked := strings.HasSuffix(path, " (deleted)") || seen[path] && filepath.Ext(path) == ".sst"
 		if leaked || !strings.Contains(path, "/state/db/") {
-			u.files++
+			u.files = append(u.files, path)
 		}
 		seen[path] = true
 	}
