@@ -14,7 +14,7 @@ import (
 const Newest = 11
 
 // Released is the level of the newest release.
-const Released = 10
+const Released = 11
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -153,7 +153,7 @@ const (
 	Impact = 10
 )
 
-// Level 11 is not released.
+// Level 11 came with 06252bb.
 const (
 	// SettleTime: the catalog has the setting settle_time.
 	SettleTime = 11
