@@ -18,7 +18,7 @@ test: ## run go test ./... with the seed and the build cache of the gate
 	STEPS=test .ci/run
 
 race: ## run the tests that lead to goroutines under the race detector
-	.ci/full full-race
+	AGAIN=1 .ci/full full-race
 
 e2e: ## run the end-to-end tests of the gate
 	STEPS=e2e .ci/run

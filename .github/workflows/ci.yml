@@ -20,9 +20,9 @@ jobs:
       matrix:
         include:
           - {name: lint, steps: format docs modules workflows reference protobuf vet staticcheck}
-          - {name: test, steps: test long}
+          - {name: test, steps: test}
           - {name: race, steps: race postgres}
-          - {name: e2e, steps: sdk e2e}
+          - {name: e2e, steps: sdk e2e latency}
           - {name: compatibility, steps: compatible released install upgrade}
           - {name: chart, steps: chart}
           - {name: browser, steps: browser}

@@ -1,4 +1,4 @@
-# Runs the parts of .ci/full in parallel jobs, each with a new seed.
+# Runs the parts of .ci/full in parallel jobs, all with one new seed.
 name: Nightly
 on:
   schedule:
@@ -18,21 +18,23 @@ jobs:
         part:
           - full-test
           - full-life
+          - full-race
+          - full-race-slow
+          - fuzz
+          - release
+          - vulnerabilities
           - full-e2e
           - full-failpoints
-          - full-chaos
-          - full-broken
           - full-upgrade
           - full-postgres
           - full-outbox
-          - full-race
-          - full-race-slow
+          - full-race-relay
           - full-browser
-          - budgets
-          - fuzz
           - kubernetes
-          - release
-          - vulnerabilities
+          - full-chaos
+          - full-broken
+          - full-latency
+          - budgets
     steps:
       - uses: actions/checkout@v5
         with:
@@ -41,9 +43,10 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache: ${{ matrix.part }}
-      - run: .ci/full "$PART"
+      - run: SPEX_TEST_SEED=$((GITHUB_RUN_ID % 1000000000 + 2)) .ci/full "$PART"
         env:
           PART: ${{ matrix.part }}
+          FUZZTIME: 500000x
           SPEX_CI_LOGS: ${{ runner.temp }}/logs
       - if: failure() || cancelled()
         uses: actions/upload-artifact@v4
