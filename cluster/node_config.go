@@ -72,6 +72,8 @@ type NodeConfig struct {
 	Memory memwatch.Config
 	// InstanceCacheBytes is the memory for the instances of all shards; 0 lets the node choose by Memory.TotalBytes.
 	InstanceCacheBytes int64
+	// ApplyTimer returns the function that gets the time of each log entry which the replica of a shard applies. It may be nil.
+	ApplyTimer func(shard uint32) func(time.Duration)
 	// Notifier may be nil.
 	Notifier Notifier
 	// RouteBudget bounds how long a request looks for a leader before it fails
@@ -107,6 +109,9 @@ func (c *NodeConfig) defaults() {
 	}
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.ApplyTimer == nil {
+		c.ApplyTimer = func(uint32) func(time.Duration) { return func(time.Duration) {} }
 	}
 	if c.RouteBudget == 0 {
 		c.RouteBudget = 5 * time.Second

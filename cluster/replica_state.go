@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/node/effort"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -40,7 +41,9 @@ func (r *replica) openState(cfg *shard.Config) error {
 		return err
 	}
 	r.machine = r.state.Shard()
-	cfg.Machine, cfg.Stores.State = r.state, r.state
+	r.effort = effort.NewMeter(r.log, set.node.cfg.ApplyTimer(r.id))
+	fsm.Observe(r.machine, r.effort)
+	cfg.Machine, cfg.Stores.State, cfg.Meter = r.state, r.state, r.effort
 	cfg.Room = func(ctx context.Context, node string, need uint64) (uint64, bool) {
 		return set.roomForCopy(ctx, node, r.id, need)
 	}

@@ -3,7 +3,7 @@ package fsm
 import statev1 "github.com/spexio/spex/proto/spex/state/v1"
 
 // stepLinks lets the steps of one instance share an entry, with the results that they would have in entries of their own. It is no
-// part of the state, so a link does not reach into the next entry. The leader proposes a step again if its link was cut that way.
+// part of the state, so a link does not reach into the next entry. The leader removes a need that an earlier entry has met.
 type stepLinks struct {
 	// succeeded has the links of the entry's commands that were applied without an error.
 	succeeded map[uint64]bool

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -60,6 +61,23 @@ func (s *Server) listenForMonitors() error {
 		s.cfg.Metrics = s.monitor.registry
 	}
 	return nil
+}
+
+// applyTimer registers the metric for the time of applying, and returns cluster.NodeConfig.ApplyTimer. It is nil without a monitor.
+func (m *monitor) applyTimer() func(shard uint32) func(time.Duration) {
+	if m == nil {
+		return nil
+	}
+	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "spex_group_apply_seconds",
+		Help:    "Time that this replica of a shard takes to apply a log entry. If the sum grows by nearly a second each second, the shard is overloaded.",
+		Buckets: []float64{0.001, 0.01, 0.1, 1}, // each is a time series for each shard
+	}, []string{"group"})
+	m.registry.MustRegister(seconds)
+	return func(shard uint32) func(time.Duration) {
+		ofShard := seconds.WithLabelValues(strconv.FormatUint(uint64(shard), 10))
+		return func(took time.Duration) { ofShard.Observe(took.Seconds()) }
+	}
 }
 
 // MetricsAddr returns the address on which the server responds to monitors, or "" if it does not.

@@ -73,6 +73,15 @@ func TestDrillsAndDeletedSpecificationsHaveNoMetrics(t *testing.T) {
 	}
 }
 
+func TestTheTimeOfApplyingIsAMetric(t *testing.T) {
+	s := startMonitored(t) // a ready shard has applied the first entry of its leader
+	w := httptest.NewRecorder()
+	s.monitor.server.Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	if !regexp.MustCompile(`spex_group_apply_seconds_count\{group="1"\} [1-9]`).Match(w.Body.Bytes()) {
+		t.Errorf("no entry of the shard was timed:\n%s", w.Body)
+	}
+}
+
 // The alerts, the dashboard and the manual name the metrics of a running node.
 func TestMonitoringNamesMetrics(t *testing.T) {
 	s := startMonitored(t)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/effort"
 )
 
 // Limits that hold for every group unless its Config says otherwise.
@@ -185,6 +186,9 @@ type Config struct {
 	MaxEntryBytes    int
 	MaxEntryCommands int
 	QueueCommands    int
+	// Meter is for the server. If it is set, it must observe the machine, and the group also bounds the work of a batch.
+	// Commands then keep their order only within each instance.
+	Meter *effort.Meter
 	// SnapshotBytes is how much log is applied before a snapshot is due. After a large
 	// snapshot the limit is higher: a quarter of the size of that snapshot, but at most
 	// eight times SnapshotBytes. A restart reads a snapshot about four times as fast as

@@ -59,6 +59,9 @@
 // too, while several streams are busy: thousands at once would only wait for the processors, in front of everybody
 // else.
 //
+// The work of an entry is bounded too (internal/node/effort). What exceeds that budget is postponed, and those instances take turns
+// (postponed.go). The commands of other instances pass them.
+//
 // # Linearizable reads
 //
 // Raft's own check of a leader also counts replicas without a vote, and responses from before the read. A lease would

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/node/effort"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/sys/hclogslog"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -141,7 +142,7 @@ func Open(cfg Config) (*Group, error) {
 		raft:      node,
 		adapter:   r,
 		returning: back,
-		queue:     newQueue(cfg.QueueCommands),
+		queue:     newQueue(cfg.QueueCommands, effort.NewBudget(cfg.Meter)),
 		stall:     stall,
 		ballots:   votes,
 		laggards:  behind,

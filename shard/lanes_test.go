@@ -21,7 +21,7 @@ func commandsOf(first, n, size int) [][]byte {
 func TestQueueTakesTurns(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const maxCommands, maxBytes = 40, 4000
-		q := newQueue(500)
+		q := newQueue(500, nil)
 		added, taken := map[string]int{}, map[string]int{}
 		waits := map[string]int{} // for how many entries a caller has waited
 		for range rapid.IntRange(1, 60).Draw(rt, "events") {
@@ -65,7 +65,7 @@ func TestQueueTakesTurns(t *testing.T) {
 
 // A caller that finds an entry full is the first in the next one.
 func TestWhoFindsAFullEntryIsNext(t *testing.T) {
-	q := newQueue(1000)
+	q := newQueue(1000, nil)
 	for _, c := range []struct {
 		caller string
 		n      int
@@ -75,14 +75,14 @@ func TestWhoFindsAFullEntryIsNext(t *testing.T) {
 		}
 	}
 	q.take(40, MaxEntryBytes) // ten commands each of a, b, c and d
-	if next := q.take(40, MaxEntryBytes); next[0].call.caller != "e" {
+	if next, _ := q.takeFromLanesLocked(share{40, MaxEntryBytes}); next[0].call.caller != "e" {
 		t.Errorf("the next entry begins with a command of %q", next[0].call.caller)
 	}
 }
 
 // A caller who fills the queue leaves room for others, and a lone one fills whole entries.
 func TestQueueKeepsRoom(t *testing.T) {
-	q := newQueue(1000)
+	q := newQueue(1000, nil)
 	flood := 0
 	for room := true; room; flood++ {
 		room, _ = q.add(&call{caller: "flood"}, commandsOf(flood, 1, 1))

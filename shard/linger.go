@@ -26,7 +26,7 @@ func (g *Group) linger(busy int, took time.Duration) {
 	}
 }
 
-// reaches returns a channel that is closed once n commands wait. A later call replaces it.
+// reaches returns a channel that is closed once n commands wait, or any is postponed. A later call replaces it.
 func (q *queue) reaches(n int) <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -37,7 +37,8 @@ func (q *queue) reaches(n int) <-chan struct{} {
 }
 
 func (q *queue) noteLengthLocked() {
-	if q.reached != nil && q.waiting >= q.wanted {
+	enough := q.waiting >= q.wanted || q.postponed.commands > 0
+	if q.reached != nil && enough {
 		close(q.reached)
 		q.reached = nil
 	}

@@ -19,7 +19,7 @@ func TestLinger(t *testing.T) {
 		"enough for an entry":    {4000, MaxEntryCommands / crowdedShare, 5 * ms, ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := &Group{cfg: Config{MaxEntryCommands: MaxEntryCommands}, queue: newQueue(4096)}
+			g := &Group{cfg: Config{MaxEntryCommands: MaxEntryCommands}, queue: newQueue(4096, nil)}
 			time.AfterFunc(ms, func() { _, _ = g.queue.add(&call{}, commandsOf(0, c.back, 1)) })
 			begin := time.Now()
 			if g.linger(c.busy, c.took); time.Since(begin) != c.want {

@@ -1,20 +1,28 @@
 package shard
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/effort"
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // call is one call of Propose or ProposeAll. The queue's mutex guards all fields
-// except caller, deferrable and done. After done is closed, the fields no longer change.
+// from arrival on, except done. After done is closed, the fields no longer change.
 type call struct {
 	// caller takes turns with others; it is empty for the node itself.
 	caller string
 	// deferrable is set if the commands may wait for the tick.
 	deferrable bool
+	// efforts describes each command. It is nil in a group without a meter.
+	efforts []effort.Command
+	// proposed counts the commands that were in an entry. Like met, it belongs to the goroutine that proposes.
+	proposed int
+	met      metLinks
 	// arrival numbers the calls of a queue.
 	arrival uint64
 
@@ -44,6 +52,8 @@ type queue struct {
 	limit int
 	// wake is set when commands are due or the queue was closed.
 	wake signal.Wake
+	// budget belongs to the goroutine that proposes.
+	budget *effort.Budget
 
 	mu sync.Mutex // guards the fields below and the calls
 	// lanes has the lane of each caller that has commands, and turns has them in the order of their turns.
@@ -51,7 +61,9 @@ type queue struct {
 	turns []*lane
 	// spare is an empty lane for the next caller.
 	spare *lane
-	// waiting is the number of commands of all lanes, including abandoned ones.
+	// postponed has the commands that wait for the turn of their instance.
+	postponed postponed
+	// waiting is the number of commands, including postponed and abandoned ones.
 	waiting int
 	// reached, unless it is nil, is closed once waiting is at least wanted.
 	reached chan struct{}
@@ -67,8 +79,8 @@ type queue struct {
 	err *fsm.Error
 }
 
-func newQueue(limit int) *queue {
-	return &queue{limit: limit, wake: signal.NewWake(), lanes: map[string]*lane{}}
+func newQueue(limit int, budget *effort.Budget) *queue {
+	return &queue{limit: limit, budget: budget, wake: signal.NewWake(), lanes: map[string]*lane{}}
 }
 
 // add queues the commands of a call, all or none. It reports whether there was room,
@@ -79,7 +91,7 @@ func (q *queue) add(c *call, commands [][]byte) (room bool, closed *fsm.Error) {
 	if q.err != nil {
 		return true, q.err
 	}
-	if !q.fits(c.caller, len(commands)) {
+	if !q.fits(c.caller, len(commands)) || q.postponed.refuses(c, q.limit) {
 		return false, nil
 	}
 	wasEmpty := q.waiting == 0
@@ -97,6 +109,27 @@ func (q *queue) length() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.waiting
+}
+
+// take removes the commands of the next entry, and drops abandoned ones.
+func (q *queue) take(maxCommands, maxBytes int) []item {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	room := share{q.budget.Begin(maxCommands), maxBytes - entryOverhead}
+	var kept share // for postponed commands
+	if q.postponed.commands > 0 {
+		kept = share{room.commands / 2, room.bytes / 2}
+	}
+	fresh, left := q.takeFromLanesLocked(share{room.commands - kept.commands, room.bytes - kept.bytes})
+	// Turns decide who is in the entry, but not the order: several callers may have steps of one instance.
+	byArrival := func(a, b item) int { return cmp.Compare(a.call.arrival, b.call.arrival) }
+	if !slices.IsSortedFunc(fresh, byArrival) {
+		slices.SortStableFunc(fresh, byArrival)
+	}
+	before := q.postponed.commands
+	batch := q.postponed.exchange(fresh, share{left.commands + kept.commands, left.bytes + kept.bytes}, q.budget)
+	q.waiting += q.postponed.commands - before
+	return batch
 }
 
 // resolve gives each item its outcome: outcomes has one element for each item, in the

@@ -149,6 +149,28 @@ func Place(steps []*Step, place func(*Step) (uint32, *typesv1.ErrorDetail), layo
 	return steps
 }
 
+// Separate divides steps into those of the instances that apart selects, and the others. Both keep their order. The steps of one
+// instance stay together even if apart changes its answer.
+func Separate(steps []*Step, apart func(fsm.Key) bool) (selected, others []*Step) {
+	instances := map[fsm.Key]bool{}
+	for _, s := range steps {
+		if apart(s.Key()) {
+			instances[s.Key()] = true
+		}
+	}
+	if len(instances) == 0 {
+		return nil, steps
+	}
+	for _, s := range steps {
+		if instances[s.Key()] {
+			selected = append(selected, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return selected, others
+}
+
 // Skipped is the error of a step that follows a failed one of the same instance. It has the
 // same reason as the failed step, so that the client sends both again or neither. Unlike the failed
 // step, this one is certain not to have been applied.

@@ -116,3 +116,15 @@ func TestASplitDividesNoInstanceOfABatch(t *testing.T) {
 		t.Errorf("the steps go to the shards %v", got)
 	}
 }
+
+func TestSeparateKeepsAnInstanceTogether(t *testing.T) {
+	a, b := &spexv1.TransitionRequest{Id: "a"}, &spexv1.TransitionRequest{Id: "b"}
+	steps, asked := Of(a, b, a, b, a), 0
+	selected, others := Separate(steps, func(fsm.Key) bool {
+		asked++
+		return asked == 3
+	})
+	if !slices.Equal(selected, []*Step{steps[0], steps[2], steps[4]}) || !slices.Equal(others, []*Step{steps[1], steps[3]}) {
+		t.Errorf("got %v and %v", Requests(selected), Requests(others))
+	}
+}

@@ -13,10 +13,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// maxLinkedBytes is the size of a wave from which on no further step is linked. A larger wave may not fit into one entry, and the steps
-// whose links are cut must be proposed again.
-const maxLinkedBytes = 192 << 10
-
 // lastLink makes links unique within an entry, which has the waves of many calls.
 var lastLink atomic.Uint64
 
@@ -100,7 +96,6 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, 
 	defer clear(chains)
 	wave = make([]*Step, 0, len(steps))
 	knowsBehind := level >= feature.Behind
-	var size waveSize
 	for _, s := range steps {
 		key, want := s.Key(), s.Request.GetExpectedSeq()
 		c, later := chains[key]
@@ -110,7 +105,7 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, 
 			continue
 		}
 		mayLink := level >= feature.Links && !c.closed && !hasPlace(c.step.Request) && !hasPlace(s.Request)
-		if mayLink && size.of(wave) < maxLinkedBytes {
+		if mayLink {
 			c.step.Link = lastLink.Add(1)
 			s.NeedsLink = c.step.Link
 			wave = append(wave, s)
@@ -147,17 +142,6 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, 
 // hasPlace reports whether a step names its place, by a sequence number or a position.
 func hasPlace(r *spexv1.TransitionRequest) bool {
 	return r.GetExpectedSeq() != 0 || r.GetPosition() != nil
-}
-
-// waveSize measures a growing wave on demand, since most waves have no links.
-type waveSize struct{ steps, bytes int }
-
-func (w *waveSize) of(wave []*Step) int {
-	for _, s := range wave[w.steps:] {
-		w.bytes += s.Request.SizeVT()
-	}
-	w.steps = len(wave)
-	return w.bytes
 }
 
 // rises reports whether b is a later position than a in the same source.

@@ -1,0 +1,100 @@
+package effort
+
+import (
+	"cmp"
+	"hash/maphash"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+var hashSeed = maphash.MakeSeed()
+
+// Instance is the hash of an instance's key, and 0 for no instance. Two instances with one hash merely share their turns.
+type Instance uint64
+
+func instanceOf(key fsm.Key) Instance { return Instance(maphash.Comparable(hashSeed, key) | 1) }
+
+// Command is what a budget must know about a command.
+type Command struct {
+	// Instance is 0 for a command that never waits for a later entry.
+	Instance Instance
+	order    order
+}
+
+// order is the evidence for the place of a command in a history.
+type order struct {
+	eventTime        int64
+	version, process uint64
+	// doubtful is set if the command may have the history judged again, whatever came before it.
+	doubtful bool
+}
+
+// Describe returns the Command of cmd, and keeps nothing of cmd.
+func Describe(cmd *statev1.Command) Command {
+	key := keyOf(cmd)
+	if key == nil {
+		return Command{}
+	}
+	return Command{instanceOf(fsm.KeyOf(key)), orderOf(cmd)}
+}
+
+// keyOf returns the instance of a command that must not overtake the steps of that instance, and nil for any other command.
+// A verdict is about a stored step, and keeps its place among the changes of its model.
+func keyOf(cmd *statev1.Command) *statev1.Key {
+	if step := cmd.GetStep(); step != nil {
+		return step.GetKey()
+	}
+	return cmp.Or(
+		cmd.GetInitInstance().GetKey(), cmd.GetMockInstance().GetKey(), cmd.GetDeleteInstance().GetKey(), cmd.GetEndHold().GetKey(),
+		cmd.GetRefuseStep().GetStep().GetKey(), cmd.GetFireTimeout().GetStep().GetKey(), cmd.GetPruneInstance().GetStep().GetKey())
+}
+
+func orderOf(cmd *statev1.Command) order {
+	step := cmd.GetStep()
+	if step == nil {
+		return order{doubtful: cmd.GetRefuseStep() != nil || cmd.GetFireTimeout() != nil || cmd.GetEndHold() != nil}
+	}
+	sender := provenance.Stamp(step.GetStamp()).Fields()
+	o := order{eventTime: step.GetEventTime(), version: step.GetVersion(), doubtful: step.GetDoubtMillis() != 0}
+	o.process = maphash.Comparable(hashSeed, [...]string{sender.Service, sender.Replica, sender.Process})
+	if position := step.GetObservation().GetPosition(); position != nil && !position.GetGlobal() {
+		o.version = position.GetMajor()
+	}
+	return o
+}
+
+// plainlyFollows reports whether nothing suggests another order for two commands of an instance.
+func (o order) plainlyFollows(before order) bool {
+	switch {
+	case o.doubtful, o.version < before.version:
+		return false
+	case o.eventTime == 0:
+		return true
+	case o.eventTime <= before.eventTime:
+		return false
+	}
+	return o.process == before.process || !timeline.Close(before.eventTime, o.eventTime)
+}
+
+// trail follows the order of one instance's commands.
+type trail struct {
+	last order
+	// risky is for how many commands a replay can still reach one whose order was not plain.
+	risky int
+}
+
+// then returns the trail after one more command.
+func (t trail) then(next order) trail {
+	t.risky = max(t.risky-1, 0)
+	if !next.plainlyFollows(t.last) {
+		t.risky = fsm.MaxReplayed
+	}
+	if next.eventTime == 0 {
+		next.eventTime, next.process = t.last.eventTime, t.last.process
+	}
+	t.last = next
+	return t
+}

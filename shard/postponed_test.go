@@ -1,0 +1,112 @@
+package shard
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/node/effort"
+)
+
+// budgetWith returns a budget in which one step of any of these instances uses up an entry.
+func budgetWith(t *testing.T, costly ...string) *effort.Budget {
+	meter := effort.NewMeter(slog.New(slog.DiscardHandler), func(time.Duration) {})
+	synctest.Test(t, func(*testing.T) {
+		meter.BeginEntry()
+		for _, id := range costly {
+			time.Sleep(time.Second)
+			meter.EndCommand(put(id), "", 1)
+		}
+	})
+	return effort.NewBudget(meter)
+}
+
+// addSteps queues a call with n steps of an instance, and returns nil if the queue refuses it. Each command is the instance's id.
+func addSteps(q *queue, caller, id string, n int) *call {
+	c := &call{caller: caller, done: make(chan struct{}), results: make([]Applied, n), left: n}
+	c.efforts = slices.Repeat([]effort.Command{effort.Describe(put(id))}, n)
+	if room, _ := q.add(c, slices.Repeat([][]byte{[]byte(id)}, n)); !room {
+		return nil
+	}
+	return c
+}
+
+func TestOtherInstancesPassCostlyOnesWhichTakeTurns(t *testing.T) {
+	q := newQueue(1000, budgetWith(t, "a", "b"))
+	addSteps(q, "shop", "a", 300)
+	addSteps(q, "shop", "b", 300)
+	for _, want := range []string{"[a order]", "[a order]", "[b order]", "[a order]", "[b order]"} {
+		addSteps(q, "shop", "order", 1)
+		var got []string
+		for _, it := range q.take(MaxEntryCommands, MaxEntryBytes) {
+			got = append(got, string(it.data))
+		}
+		if fmt.Sprint(got) != want {
+			t.Fatalf("the entry has %v, want %s", got, want)
+		}
+	}
+	if addSteps(q, "shop", "a", 1) != nil {
+		t.Error("a costly instance gets more than half of the queue")
+	}
+	if addSteps(q, "", "a", 1) == nil {
+		t.Error("the node itself is refused")
+	}
+}
+
+// Every command leaves the queue once, unless it was abandoned, and in the order of its caller and instance.
+func TestPostponingLosesAndReordersNothing(t *testing.T) {
+	budget := budgetWith(t, "a", "b")
+	rapid.Check(t, func(rt *rapid.T) {
+		const maxCommands, maxBytes = 40, 170
+		q := newQueue(500, budget)
+		var calls []*call
+		last := map[string][]int{}
+		take := func(rt *rapid.T) {
+			batch, size := q.take(maxCommands, maxBytes), entryOverhead
+			for _, it := range batch {
+				size += commandSize(it.data)
+				key, place := it.call.caller+"/"+string(it.data), []int{int(it.call.arrival), it.pos}
+				if it.call.abandoned || slices.Compare(place, last[key]) <= 0 {
+					rt.Fatalf("%s: %v comes after %v; abandoned: %t", key, place, last[key], it.call.abandoned)
+				}
+				last[key] = place
+			}
+			stuck := len(batch) == 0 && q.length() > 0
+			if stuck || len(batch) > maxCommands || size > maxBytes {
+				rt.Fatalf("the entry has %d commands and %d bytes, and %d wait", len(batch), size, q.length())
+			}
+			q.resolve(batch, make([]Applied, len(batch)))
+		}
+		rt.Repeat(map[string]func(*rapid.T){
+			"take": take,
+			"add": func(rt *rapid.T) {
+				caller := rapid.SampledFrom([]string{"", "x", "y"}).Draw(rt, "caller")
+				id := rapid.SampledFrom([]string{"a", "b", "c", "d", "longer"}).Draw(rt, "instance")
+				if c := addSteps(q, caller, id, rapid.IntRange(1, 60).Draw(rt, "steps")); c != nil {
+					calls = append(calls, c)
+				}
+			},
+			"abandon": func(rt *rapid.T) {
+				if len(calls) > 0 {
+					q.abandon(calls[rapid.IntRange(0, len(calls)-1).Draw(rt, "call")])
+				}
+			},
+		})
+		if rapid.Bool().Draw(rt, "deposed") {
+			q.failAll(nil)
+		}
+		for q.length() > 0 {
+			take(rt)
+		}
+		for _, c := range calls {
+			if c.left != 0 && !c.abandoned {
+				rt.Fatalf("call %d lacks %d outcomes", c.arrival, c.left)
+			}
+		}
+	})
+}
