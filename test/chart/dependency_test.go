@@ -77,6 +77,18 @@ func TestTheDefaultNamespaceIsLeftToKubectl(t *testing.T) {
 	}
 }
 
+func TestAnyNamespaceCanBeLeftToKubectl(t *testing.T) {
+	for _, file := range values(t) {
+		for kind, docs := range render(t, "--values", file, "--set", "omitNamespace=true") {
+			for _, doc := range docs {
+				if object := doc.(metav1.Object); object.GetNamespace() != "" {
+					t.Errorf("the %s %s has the namespace %q", kind, object.GetName(), object.GetNamespace())
+				}
+			}
+		}
+	}
+}
+
 func TestExternalIssuerWithoutAnAuthorityInItsSecret(t *testing.T) {
 	docs := render(t, "--values", extras, "--set", "tls.peerIssuer.kind=VaultSigner,tls.peerIssuer.group=example.com,tls.peerCASecret=peers")
 	if issuer := named[*certificate](t, docs, "x-spex-peer").Spec.IssuerRef; issuer.Kind != "VaultSigner" || issuer.Group != "example.com" {

@@ -12,6 +12,10 @@ imagePullSecrets: []
 # Set it before the installation: servers with another name get new, empty volumes.
 fullnameOverride: ""
 
+# Leaves Helm's namespace out of the objects' metadata, so that the output of 'helm template' can be applied to another namespace.
+# The certificates of cert-manager and the alert rules still name Helm's namespace.
+omitNamespace: false
+
 # Numbers of a new cluster. They have no effect on one that exists.
 cluster:
   name: spex

@@ -26,7 +26,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- /* The line of metadata with the namespace. Helm says "default" if nobody has chosen one, and 'kubectl apply --namespace' refuses
 objects that name another. */ -}}
 {{- define "spex.namespace" -}}
-{{- if ne .Release.Namespace "default" }}
+{{- if and (ne .Release.Namespace "default") (not .Values.omitNamespace) }}
   namespace: {{ quote .Release.Namespace }}
 {{- end }}
 {{- end }}
