@@ -21,15 +21,11 @@ import (
 // oldVerifyKey marks the context of a request for which isOldVerify holds.
 type oldVerifyKey struct{}
 
-// isOldVerify recognises the exact request of verify in v0.5.0, whose clients do not name their version.
+// isOldVerify recognises the request of verify in v0.5.0, whose clients do not name their version.
 //
 // Later clients add an empty Spex-Process. If a proxy removes it, they name the missing step twice, with the same result.
 func isOldVerify(r *http.Request) bool {
 	if r.URL.RawQuery != "newest_first=true" {
-		return false
-	}
-	const ofPython, ofTypeScript = "4S", "4000m"
-	if timeout := r.Header.Get("Grpc-Timeout"); timeout != ofPython && timeout != ofTypeScript {
 		return false
 	}
 	return r.Header.Get(protocol.SentAtHeader) != "" && len(r.Header.Values(protocol.ProcessHeader)) == 0

@@ -44,7 +44,7 @@ func TestOnlyAnOldVerifyFindsMissingStepsAmongTheRules(t *testing.T) {
 		"no missing step": {id: "whole", headers: python},
 		"a later client":  {id: "refused", headers: append([]string{"Spex-Process", ""}, python...)},
 		"the web UI":      {id: "refused"},
-		"only a clock":    {id: "refused", headers: python[:2]},
+		"no timeout":      {id: "refused", headers: python[:2], added: "a step is missing: pay (refused)"},
 		"only a timeout":  {id: "refused", headers: python[2:]},
 		"another query":   {id: "refused", headers: python, query: "&page_size=5"},
 	} {
