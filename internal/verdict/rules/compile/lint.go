@@ -59,11 +59,11 @@ func Lint(s *spec.Specification) []spec.Finding {
 	return l.findings
 }
 
-// Warnings returns the warnings of Lint, each with its hint.
+// Warnings returns the warnings of Lint and its notes about rules that check nothing, each with its hint.
 func Warnings(s *spec.Specification) []string {
 	list := []string{}
 	for _, f := range Lint(s) {
-		if f.Severity == spec.Warning {
+		if f.Severity == spec.Warning || f.Code == "CONSTANT_RULE" {
 			list = append(list, fmt.Sprintf("%s (%s)", f.Message, f.Hint))
 		}
 	}
@@ -92,7 +92,11 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
 	case l.outlook(r, code):
 	case l.alwaysHolds():
-		l.add(spec.Warning, "CONSTANT_RULE", "check its && and ||, and its comparisons", "no step can break rule %q", r.Name)
+		severity := spec.Note // v0.5.0 passes such a rule with --strict, unless it has keys without totals
+		if !readsEarlier && len(r.Per)+len(r.ForEvery) > 0 {
+			severity = spec.Warning
+		}
+		l.add(severity, "CONSTANT_RULE", "check its && and ||, and its comparisons", "no step can break rule %q", r.Name)
 	case readsEarlier:
 	case len(r.Per) > 0:
 		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "remove per", "rule %q has per, but no count, sum or last to keep apart", r.Name)
