@@ -21,10 +21,10 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// Each release has done two rounds of work, with snapshots in the first, and written what dump returned. The directory of 7907e0d has
+// Each release has done two rounds of work, with snapshots in the first, and written what dump returned. From 7907e0d on, a directory has
 // its state on disk, and was copied while it was open, so the second round is only in its log.
 func TestDirectoryOfARelease(t *testing.T) {
-	for _, release := range []string{"b5c8301", "7907e0d"} {
+	for _, release := range []string{"b5c8301", "7907e0d", "06252bb"} {
 		t.Run(release, func(t *testing.T) { continueDirectoryOf(t, release) })
 	}
 }

@@ -107,7 +107,7 @@ func TestOpensReleasedData(t *testing.T) {
 				if before.Level >= splitLevel {
 					split(t, s.Addr()) // lists are in the order of the shards
 				}
-				restore(t, s, filepath.Join(dir, "backup"))
+				restore(t, s, filepath.Join(dir, "backup"), before.Level)
 			}
 			if len(before.Answers) != len(questions(before.Level)) {
 				t.Errorf("%d answers are known to %d questions", len(before.Answers), len(questions(before.Level)))
@@ -131,6 +131,9 @@ func TestOpensReleasedData(t *testing.T) {
 			}
 			if before.Level >= rulesLevel {
 				wantTotals(t, s.HTTPAddr())
+			}
+			if before.Level >= doubtsLevel {
+				wantDoubts(t, s.HTTPAddr())
 			}
 		})
 	}
@@ -186,7 +189,7 @@ func config(data string, at time.Time) server.Config {
 }
 
 // restore puts the only backup in a directory into a fresh server.
-func restore(t *testing.T, s *server.Server, dir string) {
+func restore(t *testing.T, s *server.Server, dir string, level int) {
 	t.Helper()
 	silent := func(int) {}
 	names, err := backup.Names(t.Context(), backup.Dir(dir))
@@ -201,7 +204,8 @@ func restore(t *testing.T, s *server.Server, dir string) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := backup.Restore(t.Context(), c, backup.Dir(dir), names[0], backup.RestoreOptions{Progress: silent}); err != nil {
+	options := backup.RestoreOptions{Progress: silent, NothingLost: level >= doubtsLevel}
+	if _, err := backup.Restore(t.Context(), c, backup.Dir(dir), names[0], options); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -44,6 +44,9 @@ func TestMake(t *testing.T) {
 			if last.Level >= rulesLevel {
 				todo = append(rulesStory(), todo...)
 			}
+			if last.Level >= doubtsLevel {
+				todo = append(doubtsStory(), todo...)
+			}
 			if last.Level >= erasureLevel {
 				todo = append(erasureStory(), todo...)
 			}

@@ -204,6 +204,9 @@ func questions(level int) []call {
 	if level >= rulesLevel {
 		list = rulesQuestions()
 	}
+	if level >= doubtsLevel {
+		list = append(list, doubtsQuestions()...)
+	}
 	if level >= erasureLevel {
 		list = append(list, call{"GET", clinic + "deviations", ""}, call{"GET", clinic + "instances/private", ""})
 	}
