@@ -39,8 +39,23 @@ func TestClientsDeliverReleasedQueues(t *testing.T) {
 				wantInstances(t, c, map[string]string{"Ærø": "away ok 3 map[port:Søby]", "hasty": "away forbidden 2 map[]", "older": "loaded ok 2 map[]"})
 				wantOnlyPlanted(t, c, map[string]uint64{"away": 1}, dropped)
 				wantFerrySteps(t, c)
+				if len(queueFiles(t, filepath.Join(release, language), ".missing")) > 0 {
+					wantHeavyMarked(t, c)
+				}
 			})
 		}
+	}
+}
+
+// wantHeavyMarked checks that Spex was told which step the client has dropped. The mark shows once its instance begins.
+func wantHeavyMarked(t *testing.T, c *client.Client) {
+	t.Helper()
+	if _, err := c.Init(t.Context(), "ferry", "heavy", client.WithEventTime(time.Date(2020, 3, 1, 8, 0, 0, 0, time.UTC))); err != nil {
+		t.Fatal(err)
+	}
+	got, err := c.Get(t.Context(), "heavy")
+	if marks := got.GetInstance().GetMissingSteps(); len(marks) != 1 || marks[0].GetAction() != "load" {
+		t.Errorf("heavy lacks %v, want load: %v", marks, err)
 	}
 }
 
@@ -119,7 +134,12 @@ func renewRequestIDs(t *testing.T, dir string) {
 // stepFiles returns the files that a client for TypeScript or Python has in a directory.
 func stepFiles(t *testing.T, dir string) []string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.steps"))
+	return append(queueFiles(t, dir, ".steps"), queueFiles(t, dir, ".missing")...)
+}
+
+func queueFiles(t *testing.T, dir, extension string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*"+extension))
 	if err != nil {
 		t.Fatal(err)
 	}
