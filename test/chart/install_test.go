@@ -151,7 +151,7 @@ func TestReleasedInstallationUpgrades(t *testing.T) {
 	k.must("kubectl create namespace prod && kubectl config set-context --current --namespace prod")
 	k.must("rm -r checks && released/spex attach orders --out checks --for 1s")
 	secrets, _, _ := strings.Cut(k.manual("## TLS and tokens"), "helm install")
-	k.must(secrets + "sed -i '/^  tokens:/d; /^config:/d' spex.yaml") // the release knows neither
+	k.must(secrets)
 	k.must("helm install spex --wait --values spex.yaml --set image.tag=" + releasedTag + " " + released)
 	k.must(`export SPEX_ADDR=$(kubectl get service spex -o jsonpath='{.spec.clusterIP}'):7300
 		export SPEX_CA=ca.crt SPEX_SERVER_NAME=spex SPEX_TOKEN_FILE=admin.token
