@@ -101,6 +101,8 @@ type outboxScene struct {
 	spex   *servers
 	client *client.Client
 	relays int
+	// program runs the nodes and relays that start from now on. Empty means this build.
+	program string
 }
 
 func newOutboxScene(t *testing.T, server *outboxServer) *outboxScene {
@@ -112,7 +114,8 @@ func newOutboxScene(t *testing.T, server *outboxServer) *outboxScene {
 
 // startSpex starts an empty node, which all later commands and relays use.
 func (s *outboxScene) startSpex() {
-	s.spex = startServers(s.T, 1, "--shards", "2")
+	s.spex = newServers(s.T, 1, "--shards", "2")
+	s.spex.startRelease(s.program)
 	s.spex.env = []string{
 		"DATABASE_URL=" + s.relayURL, "SPEX_ADDR=" + s.spex.nodes[0].client, "TZ=Pacific/Auckland",
 		"SPEX_DRILL_TOKEN=a token of thirty-two characters",
@@ -137,7 +140,7 @@ func (s *outboxScene) startRelayOf(table string, flags ...string) outboxRelay {
 	s.relays++
 	listen := freePorts(s.T, 1)[0]
 	args := append([]string{"ingest", "--outbox", table, "--metrics-listen", listen}, flags...)
-	process := &node{name: fmt.Sprint("relay-", s.relays), env: s.spex.env, args: args}
+	process := &node{name: fmt.Sprint("relay-", s.relays), binary: s.program, env: s.spex.env, args: args}
 	s.spex.start(process)
 	s.Cleanup(process.Kill)
 	return outboxRelay{process, "http://" + listen}
