@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,11 +44,17 @@ func TestMake(t *testing.T) {
 	t.Logf("%s has %d tapes", file, len(r.Tapes))
 }
 
+// manyCases matches the tests of swaps, missing steps, rollouts and links. Their cases run the same code with different results.
+var manyCases = regexp.MustCompile(`CloseSteps|Swaps|Handover|Bursts|WhatAMissingStep|NeverAccused|TestRollout|ShareAnEntry`)
+
 // shareOf returns how much of a test's tapes is kept even if it reaches no new code, in the units of costOf.
 func shareOf(test string) int {
 	// These tests have many different stories. Other tests with many entries mostly repeat one.
 	if strings.HasSuffix(test, "Scenarios") || strings.HasPrefix(test, "order.") {
 		return 768 << 10
+	}
+	if manyCases.MatchString(test) {
+		return 192 << 10
 	}
 	return 16 << 10
 }

@@ -1,0 +1,90 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/tape"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// A recordedStep is a command that a shard has answered with a step, and its instance after the entry.
+type recordedStep struct {
+	command  *statev1.Command
+	instance *instance
+	spec     *specState
+}
+
+// recordedCases are the cases that the kind of a command does not show.
+var recordedCases = map[string]func(recordedStep) bool{
+	"a swap of close steps":    func(s recordedStep) bool { return hasSwap(s.instance) },
+	"a mark of a missing step": func(s recordedStep) bool { return len(s.instance.missing) > 0 },
+	"a step during a rollout":  func(s recordedStep) bool { return s.spec.definition.GetRollout() != nil },
+	"a linked command":         func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
+}
+
+func hasSwap(in *instance) bool {
+	for seq := in.seq; seq > 0 && in.history.has(seq); seq-- {
+		if in.history.at(seq).choice()&timeline.Overtaken != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
+	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := map[string]int{}
+	for _, tp := range r.Tapes {
+		if !tp.Catalog {
+			countRecordedCases(t, tp, steps)
+		}
+	}
+	t.Logf("steps by case: %v", steps)
+	for name := range recordedCases {
+		if steps[name] == 0 {
+			t.Errorf("the recording of %s lacks %s: add a test that has one to those that .ci/record runs", r.Release, name)
+		}
+	}
+}
+
+// countRecordedCases plays the tape of a shard, and adds the steps of each case to steps.
+func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
+	s := NewShard()
+	if err := s.Restore(bytes.NewReader(tp.Start)); err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range tp.Entries {
+		entry := &statev1.Entry{}
+		if err := proto.Unmarshal(e.Data, entry); err != nil {
+			t.Fatal(err)
+		}
+		results, err := s.Apply(e.Index, e.Data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, res := range results {
+			result, isStep := res.Value.(*StepResult)
+			if !isStep {
+				continue
+			}
+			in := s.record(result.Ref.Key).instance()
+			if in == nil {
+				continue
+			}
+			for name, holds := range recordedCases {
+				if holds(recordedStep{entry.Commands[i], in, s.spec(in.spec)}) {
+					steps[name]++
+				}
+			}
+		}
+	}
+}
