@@ -81,7 +81,8 @@ func (o RestoreOptions) marksInstances(m *Manifest, level uint32, partial bool) 
 }
 
 // Restore puts a backup into a fresh cluster, with any number of nodes and shards, and lets the cluster serve when all of it
-// is there. A restore that was interrupted is continued by calling Restore again.
+// is there. It returns when every shard serves, through every node that responds. Warn is told of a node that lags for long.
+// A restore that was interrupted is continued by calling Restore again.
 func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreOptions) (*Manifest, error) {
 	m, sum, err := ReadManifest(ctx, s, name)
 	if err != nil {
@@ -160,21 +161,28 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	opts.stage("comparing with the backup", found.bytes)
-	if err := r.end(ctx, instances); err != nil {
+	ended, err := r.end(ctx, instances)
+	if err != nil {
 		return nil, err
 	}
-	if len(standIns) > 0 { // this cluster has no whole backup yet
-		return m, nil
+	// A whole backup is now the last one of this cluster. Recorded earlier, it would outlive a restore that is cancelled.
+	if len(standIns) == 0 {
+		if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
+			opts.warn(fmt.Sprintf("the restore is complete, but the cluster could not record the time of its backup: %v", err))
+		}
 	}
-	// The backup is now the last one of this cluster. Recorded earlier, it would outlive a restore that is cancelled.
-	if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
-		opts.warn(fmt.Sprintf("the restore is complete, but the cluster could not record the time of its backup: %v", err))
+	lagging, err := awaitServing(ctx, c, len(r.shards), ended)
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range lagging {
+		opts.warn(fmt.Sprintf("the cluster serves, but the node %s lags and may still refuse programs: see `spex cluster status`", node))
 	}
 	return m, nil
 }
 
 // StartEmpty lets a cluster that awaits a restore serve without one. It reports whether the cluster was waiting. It fails
-// if the cluster has a part of a backup: see Cancel.
+// if the cluster has a part of a backup: see Cancel. It waits for the shards and nodes as Restore does.
 func StartEmpty(ctx context.Context, c Cluster) (started bool, err error) {
 	h, err := catalogHeader(ctx, c)
 	if err != nil {
@@ -192,8 +200,12 @@ func StartEmpty(ctx context.Context, c Cluster) (started bool, err error) {
 	if err := r.begin(ctx); err != nil {
 		return false, err
 	}
-	err = r.end(ctx, 0)
-	return err == nil, err
+	ended, err := r.end(ctx, 0)
+	if err != nil {
+		return false, err
+	}
+	_, err = awaitServing(ctx, c, len(r.shards), ended)
+	return true, err
 }
 
 func loading(r *statev1.Restore) bool {
@@ -201,15 +213,25 @@ func loading(r *statev1.Restore) bool {
 }
 
 // Cancel drops what an unfinished restore has put into a cluster, which is fresh again then. It reports whether there was an
-// unfinished restore.
+// unfinished restore. Unless the cluster awaits another restore, Cancel waits for the shards and nodes as Restore does.
 func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
 	h, err := catalogHeader(ctx, c)
 	restore := h.GetRestore()
 	if err != nil || !loading(restore) {
 		return false, err
 	}
-	_, err = c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: restore.GetRevision(), Cancel: true}}})
-	return err == nil, err
+	ended, err := endRestore(ctx, c, &spexv1.EndRestore{Revision: restore.GetRevision(), Cancel: true})
+	if err != nil {
+		return false, err
+	}
+	status, err := c.Status(ctx, false)
+	if err != nil {
+		return true, unconfirmed(err)
+	}
+	if !status.GetAwaitingRestore() {
+		_, err = awaitServing(ctx, c, len(status.GetShards()), ended)
+	}
+	return true, err
 }
 
 // restorer sends the content of a backup to the shards of the new cluster.
@@ -244,13 +266,12 @@ func (r *restorer) begin(ctx context.Context) error {
 	return r.connect(begun.GetRanges())
 }
 
-// end opens the cluster, if it has what was sent.
-func (r *restorer) end(ctx context.Context, instances uint64) error {
+// end opens the cluster, if it has what was sent. It returns the revision at which the shards serve.
+func (r *restorer) end(ctx context.Context, instances uint64) (uint64, error) {
 	if err := r.compare(ctx, instances); err != nil {
-		return err
+		return 0, err
 	}
-	_, err := r.cluster.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: r.revision}}})
-	return err
+	return endRestore(ctx, r.cluster, &spexv1.EndRestore{Revision: r.revision})
 }
 
 func (r *restorer) connect(ranges []*spexv1.SlotRange) error {
