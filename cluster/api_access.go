@@ -29,7 +29,7 @@ func (n *Node) CreateToken(ctx context.Context, req *spexv1.CreateTokenRequest) 
 		text, made := auth.NewToken(random)
 		resp.Token, token.Id, token.Hash = text, made.ID, made.Hash[:]
 	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_PutToken{PutToken: &statev1.PutToken{Token: token}}})
+	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_PutToken{PutToken: &statev1.PutToken{Token: token}}})
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (n *Node) RevokeToken(ctx context.Context, req *spexv1.RevokeTokenRequest) 
 	if err := api.CheckCallers(n.catalog.machine.Cluster()); err != nil {
 		return nil, err
 	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_RevokeToken{RevokeToken: &statev1.RevokeToken{Id: req.GetId()}}})
+	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_RevokeToken{RevokeToken: &statev1.RevokeToken{Id: req.GetId()}}})
 	if err != nil {
 		return nil, err
 	}

@@ -28,13 +28,18 @@ func (n *Node) DeleteSpecification(ctx context.Context, req *spexv1.DeleteSpecif
 	if _, err := n.catalog.newestSpec(ctx, req.GetNamespace(), req.GetName(), 0); err != nil {
 		return nil, err
 	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{
+	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{
 		Namespace: req.GetNamespace(), Name: req.GetName(),
 	}}})
 	if fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND {
 		// newestSpec found the specification above, so an earlier attempt of this call, or
 		// another client, has deleted it in the meantime.
-		return &spexv1.DeleteSpecificationResponse{CatalogIndex: n.catalog.machine.Applied()}, nil
+		if err := n.catalog.refresh(ctx); err != nil {
+			return nil, n.inEffect(err)
+		}
+		index := n.catalog.machine.Applied()
+		n.awaitSpread(ctx, index)
+		return &spexv1.DeleteSpecificationResponse{CatalogIndex: index}, nil
 	}
 	if err != nil {
 		return nil, err

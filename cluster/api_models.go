@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -66,6 +67,10 @@ func (r *replica) serveModels(ctx context.Context, req *peerv1.ReadModelsRequest
 		return nil, err
 	}
 	if v, ok := catalog.machine.Spec(req.GetNamespace(), req.GetSpec(), 0); ok {
+		if v.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+			// No shard acknowledges the versions of such a model, so its import waits here. After a failure, syncLoop tries again.
+			_ = r.follower().FollowModels(ctx, []fsm.ModelStatus{v.Model})
+		}
 		v.Key.Version = catalog.machine.FirstVersion(v.Key)
 		resp.Tallies = r.machine.Tallies(v.Key, req.GetSeries(), r.group.Now())
 	}

@@ -42,7 +42,7 @@ func (n *Node) ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsReq
 			return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "auto_split needs feature level %d, and the cluster is at level %d: finish its upgrade first", fsm.LevelZones, level)
 		}
 	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_ChangeSettings{ChangeSettings: api.ChangeSettings(req)}})
+	res, err := n.catalog.publish(ctx, &statev1.Command{Kind: &statev1.Command_ChangeSettings{ChangeSettings: api.ChangeSettings(req)}})
 	if err != nil {
 		return nil, err
 	}

@@ -5,15 +5,27 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard/store"
 )
 
 // spreadPatience bounds how long a change of the catalog waits for the other nodes.
 const spreadPatience = time.Second
+
+// publish is propose for a change that each node reads from its own replica, without asking the leader. It waits for the other
+// nodes even if nothing has changed: the call may repeat one whose answer was lost.
+func (c *catalog) publish(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+	res, err := c.propose(ctx, cmd)
+	if err == nil {
+		c.node.awaitSpread(ctx, res.Index)
+	}
+	return res, err
+}
 
 // awaitSpread waits until the live nodes have applied an index of the catalog. A node chooses the version of a new
 // instance from its own replica, so the rare change waits and the frequent read need not. The change is committed:

@@ -79,6 +79,7 @@ func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest
 	if err != nil {
 		return nil, err
 	}
+	n.awaitSpread(ctx, res.Index)
 	return &spexv1.FinishUpgradeResponse{FeatureLevel: uint32(res.Version), Changed: res.Changed}, nil
 }
 

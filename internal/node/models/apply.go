@@ -57,8 +57,9 @@ func (n *Service) introduce(ctx context.Context, namespace string, before fsm.Sp
 		return nil, err
 	}
 	resp := api.Applied(n.Catalog, before, namespace, s, intro, res)
-	// A node that knows no version at all asks the catalog's leader, so the very first one need not wait.
-	if first := before.Key.Version == 0 && res.Version == 1; !first && (res.Changed || res.Version != before.Key.Version) {
+	// A node that knows no version at all asks the catalog's leader, so the very first one need not wait. A call that changes
+	// nothing waits too: it may repeat one whose answer was lost.
+	if first := before.Key.Version == 0 && res.Version == 1; !first {
 		n.AwaitSpread(ctx, res.Index)
 	}
 	return resp, nil
@@ -75,6 +76,10 @@ func (n *Service) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest)
 	resp, err := alone(ctx, n, func() (*spexv1.ImportModelResponse, error) { return n.take(ctx, &v, req) })
 	if err != nil {
 		return nil, err
+	}
+	// A shard learns a removed transition again only once it has the new model. A shard that does not respond follows later.
+	if req.GetMode() == spexv1.ImportMode_IMPORT_MODE_REPLACE && v.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		_, _, _ = n.Gather(ctx, v.Key, false) // the import is stored in any case
 	}
 	resp.Model = n.checkedInfo(ctx, v)
 	return resp, nil

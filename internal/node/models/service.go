@@ -40,7 +40,8 @@ type Service struct {
 	StillSealing func(key fsm.SpecKey, refusal, failure error) error
 
 	// Gather returns once Catalog has what the shards learned before the call, but for the shards that it names as failed.
-	// If key has a name, it also returns how often the transitions of that specification happened, with series over time.
+	// If key has a name, it also returns how often the transitions of that specification happened, with series over time,
+	// and the shards take over its model if that is learning.
 	Gather func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error)
 	// Deviations lists the deviations that the shards have.
 	Deviations func(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
