@@ -61,7 +61,10 @@ func (s situation) play(t *testing.T, m client.Manager) {
 		if w.kilos != "" {
 			data["kilos"] = w.kilos
 		}
-		_, _ = m.Transition(t.Context(), w.id, "weigh", "used", client.WithData(data)) // the gate must notice
+		_, err := m.Transition(t.Context(), w.id, "weigh", "used", client.WithData(data))
+		if isTemporary(err) { // a refusal is for the gate to notice
+			t.Error(err)
+		}
 	}
 }
 

@@ -2,17 +2,22 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/internal/testkit/seed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/test/inproc"
 )
 
 // week plays a shop against a server whose clock skips the idle time.
@@ -94,21 +99,48 @@ func (w *week) send(queue *[]*spexv1.TransitionRequest) {
 			step.Data["note"] = oversized
 		}
 	}
-	resp, err := spexv1.NewInstanceServiceClient(w.conn).TransitionBatch(w.Context(), &spexv1.TransitionBatchRequest{Transitions: steps})
-	if err != nil {
-		w.Fatal(err)
-	}
+	refused := w.deliver(steps)
 	*queue = nil
-	for i, result := range resp.Results {
-		if result.GetError() == nil {
+	for _, step := range steps {
+		if !refused[step] {
 			continue
 		}
 		w.refused++
-		delete(steps[i].Data, "note")
+		delete(step.Data, "note")
 		if w.shop.oneIn(2) {
-			*queue = append(*queue, steps[i])
+			*queue = append(*queue, step)
 		}
 	}
+}
+
+// deliver sends steps until each is stored or refused for good, as a client does. The Go client would also shorten their data.
+func (w *week) deliver(steps []*spexv1.TransitionRequest) (refused map[*spexv1.TransitionRequest]bool) {
+	refused = map[*spexv1.TransitionRequest]bool{}
+	inproc.Eventually(w.T, "a final result of each step", func() bool {
+		resp, err := spexv1.NewInstanceServiceClient(w.conn).TransitionBatch(w.Context(), &spexv1.TransitionBatchRequest{Transitions: steps})
+		if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
+			return false
+		}
+		if err != nil {
+			w.Fatal(err)
+		}
+		var again []*spexv1.TransitionRequest
+		for i, result := range resp.Results {
+			refused[steps[i]] = result.GetError() != nil
+			if isTemporary(client.ResultError(result)) {
+				again = append(again, steps[i])
+			}
+		}
+		steps = again
+		return len(steps) == 0
+	})
+	return refused
+}
+
+// isTemporary reports whether a client would repeat a call that has failed with err.
+func isTemporary(err error) bool {
+	var e *client.Error
+	return errors.As(err, &e) && e.Temporary()
 }
 
 // deploy runs a new release beside the old one for a while, and then finishes or aborts its rollout.
