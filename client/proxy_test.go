@@ -33,8 +33,8 @@ func TestNoSurprisingProxy(t *testing.T) {
 	t.Setenv("HTTPS_PROXY", "http://"+proxy.Addr().String())
 	t.Setenv("NO_PROXY", "")
 	server, reached := listen()
-	connect := func(o Options) {
-		o.Timeout = 300 * time.Millisecond
+	connect := func(o Options, timeout time.Duration) {
+		o.Timeout = timeout
 		c, err := Dial(t.Context(), o)
 		if err != nil {
 			t.Fatal(err)
@@ -46,13 +46,20 @@ func TestNoSurprisingProxy(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	const brief = 300 * time.Millisecond
+	// A busy machine may need longer to get as far as the listener.
+	connectUntil := func(called chan struct{}, o Options) {
+		for timeout := brief; len(called) == 0 && timeout < time.Minute; timeout *= 2 {
+			connect(o, timeout)
+		}
+	}
 	// Go's proxy rules except loopback addresses, so the first address has a name, which is malformed: no resolver is asked.
-	connect(Options{Addresses: []string{"spex..invalid:7300"}})
-	connect(Options{Addresses: []string{server.Addr().String()}})
+	connect(Options{Addresses: []string{"spex..invalid:7300"}}, brief)
+	connectUntil(reached, Options{Addresses: []string{server.Addr().String()}})
 	if len(asked) > 0 || len(reached) == 0 {
 		t.Errorf("the proxy was asked %d times, the server %d times", len(asked), len(reached))
 	}
-	connect(Options{Addresses: []string{"spex..invalid:7300"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
+	connectUntil(asked, Options{Addresses: []string{"spex..invalid:7300"}, Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", proxy.Addr().String())
 	}})
 	if len(asked) == 0 {

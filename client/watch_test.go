@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -340,6 +341,10 @@ func TestWatchEnds(t *testing.T) {
 
 // A watch that no server answers fails when the timeout of a call has passed.
 func TestWatchGivesUpOnlyBeforeItBegan(t *testing.T) {
+	synctest.Test(t, testWatchGivesUpOnlyBeforeItBegan)
+}
+
+func testWatchGivesUpOnlyBeforeItBegan(t *testing.T) {
 	w := newWatchNet(t, "a:1")
 	w.client.opts.Timeout = 50 * time.Millisecond
 	w.nodes["a:1"].srv.Stop()

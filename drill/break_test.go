@@ -3,17 +3,18 @@ package drill
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -59,7 +60,8 @@ func startCluster(t *testing.T) (*fakeCluster, *Workload) {
 			s.Replicas = append(s.Replicas, r)
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	network := memnet.New()
+	l, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,11 +75,11 @@ func startCluster(t *testing.T) (*fakeCluster, *Workload) {
 			t.Error(err)
 		}
 	})
-	w, err := NewWorkload(Config{Addresses: []string{l.Addr().String()}})
+	w, err := NewWorkload(Config{Addresses: []string{l.Addr().String()}, Options: client.Options{Dialer: network.Dial}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w.control, err = client.Dial(t.Context(), client.Options{Addresses: w.cfg.Addresses}); err != nil {
+	if w.control, err = client.Dial(t.Context(), client.Options{Addresses: w.cfg.Addresses, Dialer: network.Dial}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -85,7 +87,7 @@ func startCluster(t *testing.T) (*fakeCluster, *Workload) {
 			t.Error(err)
 		}
 	})
-	w.start = time.Now()
+	w.start = time.Now().Add(-time.Millisecond) // in a bubble, too, nothing happens at the time 0
 	w.acked.Store(1)
 	return f, w
 }
@@ -151,8 +153,7 @@ func TestOneNodeIsBrokenAtATime(t *testing.T) {
 			b.breaks = func(string) error { return errors.New("the axe is blunt") }
 		}, 3, ""},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runInBubble(t, c.name, func(t *testing.T) {
 			f, w := startCluster(t)
 			b := &testBreaker{}
 			c.arrange(f, b)
@@ -252,8 +253,7 @@ func TestAgreement(t *testing.T) {
 		{"nobody knows of a shard", func(_ int, st *spexv1.GetStatusResponse) { st.Shards = nil }, "no group was compared"},
 		{"nobody knows the replicas of the catalog", func(_ int, st *spexv1.GetStatusResponse) { st.Catalog = nil }, "group 0 was not compared"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runInBubble(t, c.name, func(t *testing.T) {
 			f, w := startCluster(t)
 			f.each = c.each
 			patience := 10 * time.Second
@@ -278,4 +278,9 @@ func TestAgreement(t *testing.T) {
 	if f.now.Shards[0].Leader = ""; !slices.Equal(Disagreement(f.now), []string{"group 1 has no leader"}) {
 		t.Errorf("without a leader: %v", Disagreement(f.now))
 	}
+}
+
+// runInBubble runs a subtest whose patience a busy machine cannot use up.
+func runInBubble(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
 }

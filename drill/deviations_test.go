@@ -176,8 +176,7 @@ func TestNodesThatGoOnAnswering(t *testing.T) {
 		{"nobody can tell", Pause, false, true, false},
 		{"isolated", Isolate, false, false, false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runInBubble(t, c.name, func(t *testing.T) {
 			f, w := startCluster(t)
 			b := &oneNode{}
 			if c.breaks {

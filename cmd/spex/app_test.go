@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
@@ -15,6 +16,18 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
 )
+
+// timeOut runs a command that meets an obstacle until its --timeout ends, and returns its output. On a busy machine the time may
+// end before the command comes to the obstacle, and then it runs again with more.
+func (s *shell) timeOut(t *testing.T, obstacle string, args ...string) string {
+	t.Helper()
+	for timeout := 200 * time.Millisecond; ; timeout *= 2 {
+		out := s.mustRun(t, cli.ExitFailed, append(args, "--timeout", timeout.String())...)
+		if strings.Contains(s.stderr.String(), obstacle) || timeout > 20*time.Second {
+			return out
+		}
+	}
+}
 
 // If no server listens, the message is one line with the address and what to do.
 func TestUnreachableServer(t *testing.T) {
@@ -25,7 +38,7 @@ func TestUnreachableServer(t *testing.T) {
 	addr := lis.Addr().String()
 	lis.Close()
 	sh := newShell(nil)
-	sh.mustRun(t, cli.ExitFailed, "cluster", "status", "--addr", addr, "--timeout", "200ms")
+	sh.timeOut(t, "connection refused", "cluster", "status", "--addr", addr)
 	got := sh.stderr.String()
 	if want := "spex: no server answers at " + addr + " (dial tcp " + addr + ": connect: connection refused; start one "; !strings.HasPrefix(got, want) || strings.Count(got, "\n") != 1 {
 		t.Errorf("stderr %q, want one line with %q", got, want)

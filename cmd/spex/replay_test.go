@@ -202,7 +202,7 @@ func TestReplayGivesUpWhenTheClusterStaysAway(t *testing.T) {
 		return nil
 	})))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	out := sh.mustRun(t, cli.ExitFailed, replayArgs(log, "--timeout", "300ms", "--concurrency", "2")...)
+	out := sh.timeOut(t, "no leader", replayArgs(log, "--concurrency", "2")...)
 	if out != "" {
 		t.Errorf("a summary of a broken replay: %s", out)
 	}

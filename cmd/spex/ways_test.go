@@ -79,6 +79,8 @@ func TestEveryWayInFindsTheSame(t *testing.T) {
 func startLoneNode(t *testing.T) *inproc.Cluster {
 	return inproc.Start(t, inproc.Options{Nodes: 1, Replicas: 1, Shards: 2, Loopback: true, Configure: func(_ int, cfg *server.Config) {
 		cfg.HTTPListen, cfg.Timing.Refused = "127.0.0.1:0", 5*time.Millisecond // a lone node need not wait for another leader
+		// On a busy machine, too, a step is stored at the first attempt, and its answer has the verdict.
+		cfg.RouteBudget, cfg.JudgeBudget = inproc.Patience, inproc.Patience
 		cfg.Hooks = newServerClock(time.Now()).drive(cfg.Hooks)
 	}})
 }

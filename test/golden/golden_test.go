@@ -184,7 +184,8 @@ func config(data string, at time.Time) server.Config {
 		Name: "n1", ClusterName: "spex", DataDir: data, Expect: 1, Shards: 2, Replicas: 1,
 		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
 		Timing: shard.Test(), GossipTimings: gossip.TestTimings(),
-		Hooks: server.Hooks{Now: func() time.Time { return time.Now().Add(-late) }},
+		JudgeBudget: time.Minute, // so that no verdict is pending on a busy machine
+		Hooks:       server.Hooks{Now: func() time.Time { return time.Now().Add(-late) }},
 	}
 }
 

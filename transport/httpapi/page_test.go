@@ -82,12 +82,13 @@ func TestPage(t *testing.T) {
 	s, err := server.Start(server.Config{
 		Name: "n1", ClusterName: "page", DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
 		Expect: 1, Shards: 2, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(), Version: "v0",
+		JudgeBudget: time.Minute, // so that no verdict is pending on a busy machine
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)

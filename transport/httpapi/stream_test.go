@@ -73,8 +73,10 @@ func TestStreamAnswersEveryLine(t *testing.T) {
 }
 
 // TestStreamAnswersWhileItReads: the answer to a step comes before the next step is sent.
-func TestStreamAnswersWhileItReads(t *testing.T) {
-	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{BodyTimeout: 50 * time.Millisecond})
+func TestStreamAnswersWhileItReads(t *testing.T) { synctest.Test(t, testStreamAnswersWhileItReads) }
+
+func testStreamAnswersWhileItReads(t *testing.T) {
+	h := startInMemory(t, newFake(), transport.APIOptions{}, httpapi.Config{BodyTimeout: 50 * time.Millisecond})
 	r, w := io.Pipe()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -268,11 +270,16 @@ func TestSlowPeersAreCutOff(t *testing.T) {
 	if resp.StatusCode != http.StatusRequestTimeout || !strings.Contains(string(data), "UPLOAD_INCOMPLETE") {
 		t.Errorf("%d %s", resp.StatusCode, data)
 	}
-	// A call may take longer than its body: the deadline of the body does not disturb it.
+}
+
+// A call may take longer than its body: the deadline of the body does not disturb it.
+func TestACallOutlastsItsBody(t *testing.T) { synctest.Test(t, testACallOutlastsItsBody) }
+
+func testACallOutlastsItsBody(t *testing.T) {
 	f := newFake()
-	h2 := start(t, f, transport.APIOptions{DefaultTimeout: 400 * time.Millisecond}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
+	h := startInMemory(t, f, transport.APIOptions{DefaultTimeout: 400 * time.Millisecond}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
 	f.set(func() { f.block = true })
-	if a := h2.do("POST", "/v1/namespaces/default/instances", `{"id": "x", "spec": "s"}`); a.status != http.StatusGatewayTimeout {
+	if a := h.do("POST", "/v1/namespaces/default/instances", `{"id": "x", "spec": "s"}`); a.status != http.StatusGatewayTimeout {
 		t.Errorf("got %d %s, want the call's own deadline", a.status, a.body)
 	}
 }

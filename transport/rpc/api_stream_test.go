@@ -460,7 +460,9 @@ func (b *fakeBackend) waitFor(t testing.TB, method string) {
 	t.Fatalf("%s was not called", method)
 }
 
-func TestStepsOfAStreamHaveADeadline(t *testing.T) {
+func TestStepsOfAStreamHaveADeadline(t *testing.T) { synctest.Test(t, testStepsOfAStreamHaveADeadline) }
+
+func testStepsOfAStreamHaveADeadline(t *testing.T) {
 	backend := &fakeBackend{onSteps: func(ctx context.Context, steps []*spexv1.TransitionRequest) []*spexv1.TransitionResult {
 		<-ctx.Done()
 		return []*spexv1.TransitionResult{failedStep(steps[0], detailFor(ctx.Err()))}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -223,7 +224,9 @@ func TestGetModelInPieces(t *testing.T) {
 
 // TestStalledTransfersEnd: a client that neither sends nor reads cannot block a handler beyond the
 // deadline, which here only the server knows.
-func TestStalledTransfersEnd(t *testing.T) {
+func TestStalledTransfersEnd(t *testing.T) { synctest.Test(t, testStalledTransfersEnd) }
+
+func testStalledTransfersEnd(t *testing.T) {
 	backend := &fakeBackend{model: wideSpec(20_000).Transitions}
 	h := startAPI(t, backend, APIOptions{DefaultTimeout: 50 * time.Millisecond})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -50,7 +50,9 @@ func watchEnd(t *testing.T, stream grpc.ServerStreamingClient[spexv1.WatchRespon
 }
 
 // A watch gets no deadline from the server, and ends when the node drains.
-func TestWatchEndsWhenTheNodeDrains(t *testing.T) {
+func TestWatchEndsWhenTheNodeDrains(t *testing.T) { synctest.Test(t, testWatchEndsWhenTheNodeDrains) }
+
+func testWatchEndsWhenTheNodeDrains(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	h := startAPI(t, &fakeBackend{}, APIOptions{DefaultTimeout: 50 * time.Millisecond, MaxTimeout: 50 * time.Millisecond, Metrics: registry})
 	stream, err := spexv1.NewWatchServiceClient(h.conn).Watch(context.Background(), &spexv1.WatchRequest{Heartbeat: durationpb.New(api.MinHeartbeat)})

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -279,14 +280,16 @@ func TestDrillAsksTheOperator(t *testing.T) {
 }
 
 // TestDrillLateAnswer: an Enter that follows an abandoned question does not answer the next one.
-func TestDrillLateAnswer(t *testing.T) {
+func TestDrillLateAnswer(t *testing.T) { synctest.Test(t, testDrillLateAnswer) }
+
+func testDrillLateAnswer(t *testing.T) {
 	in, answers := io.Pipe()
 	defer answers.Close()
 	o := newOperator(&cli.App{Stdin: in, Stderr: io.Discard}, []string{"n1"})
 	if _, err := answers.Write([]byte("\n\n\n")); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the answer to be read", func() bool { return len(o.lines) == 1 })
+	synctest.Wait() // all three lines are read
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if err := o.Break(ctx, "n1", drill.Kill); !errors.Is(err, context.DeadlineExceeded) {
