@@ -30,8 +30,6 @@ type followedLog struct {
 	// rest is the end of the last line, which is not written yet.
 	rest      string
 	rotations int
-	// events numbers the events. Otherwise two files could begin with the same event, which would count once.
-	events int
 	// histories has the state of each step, with "!" after a forbidden one.
 	histories map[string][]string
 }
@@ -72,8 +70,7 @@ func (l *followedLog) write(n int) {
 		if step != "" {
 			l.histories[id] = append(l.histories[id], step)
 		}
-		l.events++
-		text += fmt.Sprintf(`{"n":%d,"job":%q,"status":"%c"}`+"\n", l.events, id, state)
+		text += fmt.Sprintf(`{"job":%q,"status":"%c"}`+"\n", id, state)
 	}
 	cut := len(text) - min(n, 1)*9
 	_, err := l.file.WriteString(text[:cut])
