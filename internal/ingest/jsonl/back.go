@@ -2,14 +2,11 @@ package jsonl
 
 import (
 	"context"
-	"errors"
-	"iter"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // Spex may lose lines that it has stored, and a person may want them judged anew. The checksums in the state directory show which
@@ -93,27 +90,4 @@ func (f *follower) streamOf(path string) string {
 		return f.ids.of(line).branch(source.Position{}, line.Text).Stream
 	}
 	return ""
-}
-
-// linesOf returns the lines of a file that have positions, as far as it can be read.
-func (f *follower) linesOf(path string) iter.Seq[jsonrecords.Record] {
-	return func(yield func(jsonrecords.Record) bool) {
-		file, err := open(path)
-		if err != nil {
-			return
-		}
-		defer file.close()
-		in, err := file.from(file.start)
-		if err != nil {
-			return
-		}
-		options := f.recordOptions()
-		options.LinesOnly = true
-		for records := jsonrecords.NewReader(in, options); ; {
-			line, err := records.Next()
-			if bad, isBad := errors.AsType[*jsonrecords.Error](err); err != nil && (!isBad || bad.Fatal) || line.Text != "" && !yield(line) {
-				return
-			}
-		}
-	}
 }

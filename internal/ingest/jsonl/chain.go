@@ -23,6 +23,7 @@ type chain struct {
 	unwatched bool
 	// doubted has the names that have been warned of.
 	doubted map[string]bool
+	copies  copyWatch
 }
 
 // newChain goes on behind the cursor. The first run leaves out the files that are rotated already.
@@ -92,11 +93,12 @@ func findNothing([]entry) (int, error) { return -1, nil }
 // locate implements order.
 func (c *chain) locate() (*tail, error) {
 	f := c.f
+	c.copies.begin(c)
 	if f.cursor.Last.Line == 0 {
 		return c.begin()
 	}
 	if present, err := open(f.File); err == nil && f.cursor.isIn(present) {
-		return resume(present, f.cursor.bookmark), nil
+		return c.resumePresent(present)
 	} else if present.close(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -106,11 +108,15 @@ func (c *chain) locate() (*tail, error) {
 	}
 	if l.at >= 0 {
 		l.present.close()
-		file, err := l.former[l.at].reopen()
+		rival, err := f.cursor.find(l.former[l.at+1:])
 		if err != nil {
 			return nil, err
 		}
-		return resume(file, f.cursor.bookmark), nil
+		t, err := c.resumeFormer(l.former, l.at, rival >= 0)
+		if t != nil {
+			t.displaced = true
+		}
+		return t, err
 	}
 	l.present.close()
 	f.noteGap("the file that was read last is truncated or gone, and no rotated file has its lines: any that were not read yet are lost",
@@ -118,6 +124,69 @@ func (c *chain) locate() (*tail, error) {
 	f.cursor.bookmark, c.unwatched = bookmark{Modified: f.cursor.Modified}, false
 	c.doubt(l.former, f.cursor.Modified)
 	return c.begin()
+}
+
+// resumePresent goes on in the present file, which has the records of the cursor, unless a file that was rotated since has them too.
+func (c *chain) resumePresent(present *logFile) (*tail, error) {
+	b := c.f.cursor.bookmark
+	if b.Inode != 0 && !b.hasInodeOf(present.entry) { // the file may have got a name that is not known yet
+		l, _ := c.search(b.findRenamed) // the next listing reports an error
+		l.present.close()
+	}
+	former := changedAfter(c.rotatedOf(c.f.File), b.Modified.Add(-time.Nanosecond))
+	i, err := b.find(former)
+	if i < 0 && err == nil {
+		return resume(present, b), nil
+	}
+	present.close()
+	if err != nil {
+		return nil, err
+	}
+	return c.resumeFormer(former, i, true)
+}
+
+// resumeFormer goes on in the rotated file at an index. If the cursor may belong to several files, the oldest is read from its start,
+// and so recognized. An inode rules out only newer files, since a truncated file keeps it.
+func (c *chain) resumeFormer(former []entry, at int, newerHasIt bool) (*tail, error) {
+	b, e := c.f.cursor.bookmark, former[at]
+	older := changedAfter(former[:at], b.Modified.Add(-time.Nanosecond))
+	i, err := b.find(older)
+	if err != nil {
+		return nil, err
+	}
+	if i >= 0 {
+		e = older[i]
+	}
+	file, err := e.reopen()
+	if err != nil {
+		return nil, err
+	}
+	if i >= 0 || newerHasIt && !b.hasInodeOf(e) {
+		return &tail{logFile: file, offset: file.lineStart(b.First), reported: max(b.Last.Line, b.BadLine)}, nil
+	}
+	return resume(file, b), nil
+}
+
+// rotatedOf returns the rotated files if the path is that of the present file.
+func (c *chain) rotatedOf(path string) []entry {
+	if path != c.f.File {
+		return nil
+	}
+	former, _ := c.rotation.Load().former() // the next look at the files reports an error
+	return former
+}
+
+// lostName implements order. A file whose records the present one has may be a copy that no truncation has followed yet.
+func (c *chain) lostName(t *tail) string {
+	if t.displaced {
+		return c.f.File
+	}
+	present, err := open(c.f.File)
+	defer present.close()
+	if t.gone || err != nil || c.f.cursor.isIn(present) {
+		return ""
+	}
+	return c.f.File
 }
 
 // begin returns the first file that was changed after the cursor, which has no record.
@@ -164,6 +233,10 @@ func (c *chain) doubt(former []entry, after time.Time) bool {
 
 // atEnd implements order. It stays with a file until a newer one has text: until then, the writer may still be writing to it.
 func (c *chain) atEnd(t *tail) (again bool, err error) {
+	if t.next != nil && t.next.path == c.f.File && c.copies.hasNew(c) { // it was rotated while it waited
+		t.next.close()
+		t.next = nil
+	}
 	if t.next != nil {
 		if !t.settled() {
 			return false, nil
@@ -204,6 +277,7 @@ func (c *chain) skipsDate(next *tail) bool {
 // successor returns the file after t, once that has something to read.
 func (c *chain) successor(t *tail) (*tail, error) {
 	if info, err := os.Stat(c.f.File); err == nil && os.SameFile(info, t.FileInfo) {
+		c.copies.look(c, t)
 		return nil, nil
 	}
 	look, find := c.list, findNothing
@@ -227,12 +301,17 @@ func (c *chain) successor(t *tail) (*tail, error) {
 	if t.gone {
 		later = changedAfter(later, t.modified)
 	} else {
-		t.FileInfo = l.former[l.at].FileInfo
+		rotated := l.former[l.at]
+		if t.path == c.f.File && (sameFile(rotated, t.entry) || isPacked.MatchString(rotated.path)) {
+			t.displaced = true
+		}
+		t.FileInfo = rotated.FileInfo
 		later = append(overtaken(l.former[:l.at], l.former[l.at], t.since), later...)
 	}
 	next, err := first(later, l.present)
 	if next != nil {
 		c.doubt(l.former, t.modified)
+		c.copies.begin(c)
 	}
 	return next, err
 }

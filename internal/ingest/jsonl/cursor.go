@@ -40,6 +40,11 @@ type bookmark struct {
 	// lastPosition is that of the last line up to Last that is JSON, and Prefixed that of the last one with a prefix.
 	lastPosition
 	Prefixed lastPosition `json:"prefixed,omitzero"`
+	// Lead and PrefixedLead belong to these two kinds of lines.
+	Lead         lead `json:"lead,omitzero"`
+	PrefixedLead lead `json:"prefixed_lead,omitzero"`
+	// Inode chooses among files that have the same records.
+	Inode inode `json:"inode,omitempty"`
 }
 
 // lastPosition is the position of a line. It has no Stream before the first.
@@ -49,8 +54,12 @@ type lastPosition struct {
 }
 
 func (b bookmark) valid() bool {
-	named := func(p lastPosition) bool { return p.Stream == "" || filepath.IsLocal(p.Stream) }
-	return b.Last.Offset >= 0 && b.First.Offset >= 0 && named(b.lastPosition) && named(b.Prefixed)
+	for _, name := range []string{b.Stream, b.Prefixed.Stream, b.Lead.Register, b.PrefixedLead.Register} {
+		if name != "" && !filepath.IsLocal(name) {
+			return false
+		}
+	}
+	return b.Last.Offset >= 0 && b.First.Offset >= 0
 }
 
 // landmark is a record in a file.
@@ -77,7 +86,8 @@ func (b bookmark) isIn(f *logFile) bool { return b.Last.Line > 0 && b.First.isIn
 
 // advance moves the bookmark behind the line that ids has taken last.
 func (b *bookmark) advance(text string, line, offset int64, ids *positions, first bool) {
-	b.Last, b.lastPosition, b.Prefixed = landmark{line, offset, len(text), xxhash.Sum64String(text)}, ids.plain.last(), ids.prefixed.last()
+	b.Last = landmark{line, offset, len(text), xxhash.Sum64String(text)}
+	ids.markIn(b)
 	b.BadLine = 0
 	if first {
 		b.First = b.Last

@@ -1,6 +1,7 @@
 package jsonl
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"compress/gzip"
@@ -15,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // edgeBytes is how much of the start of a file, and of what was read last, must stay as it is for the file to be the same.
@@ -112,6 +114,23 @@ func (f *logFile) from(offset int64) (io.Reader, error) {
 	return text, err
 }
 
+// lineStart returns the offset from which a reading comes to a first record. If that is not in the first line, this line is left out,
+// since it may end a line of the file before.
+func (f *logFile) lineStart(first landmark) int64 {
+	text, err := f.from(f.start)
+	if err != nil || first.Line <= 1 {
+		return f.start
+	}
+	offset := f.start
+	for in := bufio.NewReader(text); ; {
+		part, err := in.ReadSlice('\n')
+		offset += int64(len(part))
+		if err != bufio.ErrBufferFull {
+			return offset
+		}
+	}
+}
+
 // has reports whether the file has these bytes at an offset.
 func (f *logFile) has(want []byte, offset int64) (bool, error) {
 	got := make([]byte, len(want))
@@ -197,9 +216,33 @@ func indexOf(list []entry, file fs.FileInfo) int {
 	return slices.IndexFunc(list, func(e entry) bool { return os.SameFile(e.FileInfo, file) })
 }
 
-// find returns the index of the newest of the files that has the bookmark, or -1. It passes over those that it may not read.
+// candidates returns the indexes of the files in which to look for the bookmark. Several may have its records, so the likeliest comes
+// first: the file with its inode, then the oldest that was changed since, then the newest.
+func (b bookmark) candidates(list []entry) []int {
+	var same, later, earlier []int
+	inLead := b.Lead.lasts() || b.PrefixedLead.lasts() // then an earlier file is known to have its records
+	for i, e := range list {
+		switch {
+		case b.hasInodeOf(e):
+			same = append(same, i)
+		case !e.ModTime().Before(b.Modified):
+			later = append(later, i)
+		case !inLead || e.ModTime().Equal(b.Modified.Truncate(time.Second)): // packing may round the time
+			earlier = append(earlier, i)
+		}
+	}
+	slices.Reverse(earlier)
+	return slices.Concat(same, later, earlier)
+}
+
+func (b bookmark) hasInodeOf(e entry) bool { return b.Inode.is(inodeOf(e.FileInfo)) }
+
+// find returns the index of the file that has the bookmark, or -1. It passes over those that it may not read.
 func (b bookmark) find(list []entry) (int, error) {
-	for i := len(list) - 1; i >= 0 && b.Last.Line > 0; i-- {
+	if b.Last.Line == 0 {
+		return -1, nil
+	}
+	for _, i := range b.candidates(list) {
 		file, err := list[i].reopen()
 		if errors.Is(err, fs.ErrPermission) {
 			continue
@@ -210,6 +253,18 @@ func (b bookmark) find(list []entry) (int, error) {
 		}
 	}
 	return -1, nil
+}
+
+// findRenamed is find for the file with the inode of the bookmark.
+func (b bookmark) findRenamed(list []entry) (int, error) {
+	i := slices.IndexFunc(list, b.hasInodeOf)
+	if i < 0 {
+		return -1, nil
+	}
+	if has, err := b.find(list[i : i+1]); has < 0 || err != nil {
+		return -1, err
+	}
+	return i, nil
 }
 
 // generation returns 2 for app.log.2, which is older than app.log.1, and 0 for a name with a date.

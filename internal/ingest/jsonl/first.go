@@ -1,14 +1,9 @@
 package jsonl
 
 import (
-	"encoding/binary"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/spexio/spex/internal/ingest/source"
 )
 
 // The first run that follows a log has no cursor, but runs that did not follow it may have left checksums.
@@ -27,29 +22,17 @@ const (
 
 // coverageOf compares a file with the checksums, and changes none.
 func (f *follower) coverageOf(path string) coverage {
-	var ids *identities
-	var at source.Position
-	var sums []byte
-	for line := range f.linesOf(path) {
-		if ids == nil {
-			ids = f.ids.of(line)
-		} else if ids != f.ids.of(line) {
-			continue
-		} else if len(sums) < sumBytes {
-			return grown
-		}
-		for at.Stream == "" || binary.LittleEndian.Uint32(sums) != sumOf(line.Text) {
-			at = ids.branch(at, line.Text)
-			if sums, _ = os.ReadFile(filepath.Join(ids.dir, at.Stream+sumsSuffix)); len(sums) < sumBytes {
-				return unread
-			}
-		}
-		at.Offset, sums = at.Offset+1, sums[sumBytes:]
+	var s survey
+	for first := range f.linesOf(path) {
+		s = f.ids.of(first).survey(ofKind(f.linesOf(path), first.Prefixed))
+		break
 	}
 	switch {
-	case ids == nil:
+	case s.known.Lines == 0 || s.differs():
 		return unread
-	case len(sums) >= sumBytes:
+	case s.own.Lines > 0:
+		return grown
+	case s.shorter():
 		return joined
 	}
 	return whole

@@ -1,6 +1,7 @@
 package jsonl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -26,6 +27,8 @@ type order interface {
 	locate() (*tail, error)
 	// atEnd is called when a file has no more bytes. It says to read again at once, or to wait, or ends the file with an error.
 	atEnd(*tail) (again bool, err error)
+	// lostName returns the name that a rotation has taken from a file that was read to its end, or "" if that is not certain.
+	lostName(*tail) string
 	// lag returns how many bytes are not stored, if done of the present file are. It is called concurrently.
 	lag(present entry, done int64) int64
 }
@@ -48,6 +51,8 @@ type follower struct {
 	unsaved bool
 	// readable is set while the sink knows that there is no outage.
 	readable bool
+	// forgottenUntil is the time of the oldest file of a cursor that has come from the memo.
+	forgottenUntil time.Time
 
 	mu     sync.Mutex // guards the fields below, and orders the reports
 	status source.Status
@@ -121,7 +126,7 @@ func (f *follower) begin(ctx context.Context) error {
 	}
 	if recalled && err == nil {
 		f.Log.Info("the state directory has no place in this log: going on from the one that Spex remembers", "file", f.File)
-		f.restoreChecksums()
+		err = f.restoreChecksums(ctx)
 		f.saved = cursor{}
 	}
 	if err == nil {
@@ -142,6 +147,9 @@ func (f *follower) run(ctx context.Context) error {
 			f.report(func(*source.Status) { f.file = t.entry })
 			err = f.read(ctx, t)
 			t.close()
+			if err == nil || err == errLeft {
+				err = cmp.Or(f.noteRotation(ctx, t), err)
+			}
 			if err == nil && t.next != nil && t.hasCursor {
 				f.cursor.Left = f.cursor.Left.with(t, f.cursor.bookmark)
 			}
@@ -166,6 +174,15 @@ func (f *follower) run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// noteRotation has the register know if a file that was read to its end is a rotated one.
+func (f *follower) noteRotation(ctx context.Context, t *tail) error {
+	name := f.order.lostName(t)
+	if name == "" || !t.hasCursor {
+		return nil
+	}
+	return f.ids.noteRotation(ctx, f.cursor.bookmark, name, inodeOf(t.FileInfo))
 }
 
 // caughtUp is the one place at which the follower has reached the end of all its files, as they were at a time. It
@@ -195,13 +212,30 @@ type sinkError struct{ error }
 
 // read puts the records of a file into the sink, until the order ends the file.
 func (f *follower) read(ctx context.Context, t *tail) error {
+	start := t.offset
+	if t.hasCursor {
+		start = t.lineStart(f.cursor.First)
+	}
+	for {
+		err := f.readOn(ctx, t, f.tailInput(t, start))
+		if err != errRewind {
+			return err
+		}
+		t.reported = max(t.reported, f.cursor.Last.Line, f.cursor.BadLine)
+		t.rewind(start)
+		f.partials = jsonrecords.Partials{}
+	}
+}
+
+// readOn is read from the offset of the tail on.
+func (f *follower) readOn(ctx context.Context, t *tail, in *input) error {
 	line, after := int64(0), bookmark{}
 	if t.hasCursor {
 		line, after = f.cursor.Last.Line-1, f.cursor.bookmark
 	} else if t.offset > t.start { // its first line has ended the file before it
 		line = 1
 	}
-	f.ids.goOn(after)
+	f.ids.goOn(in, after)
 	if err := t.begin(f.MaxLineBytes); err != nil {
 		return err
 	}
@@ -225,7 +259,11 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 			return err
 		}
 		number := line + int64(rec.Line)
-		if r, ok := f.ids.record(rec, bad, source.Place{Prefix: prefix, Number: number}); ok && (!isBad || number > known) {
+		r, ok, err := f.ids.record(ctx, rec, bad, source.Place{Prefix: prefix, Number: number})
+		if err != nil {
+			return err
+		}
+		if ok && (!isBad || number > known) {
 			if err := f.sink.Put(ctx, r); err != nil {
 				return sinkError{err}
 			}
@@ -238,6 +276,7 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 		if offset := base + rec.Offset; rec.Text != "" && offset+int64(len(rec.Text)) <= t.offset && !records.Waiting() {
 			f.cursor.advance(rec.Text, number, offset, f.ids, !t.hasCursor)
 			f.cursor.Modified, t.hasCursor = t.modified, true
+			f.cursor.Inode = in.inode
 			f.noteOutage(nil)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -30,7 +31,7 @@ const (
 	MaxSumsBytes, MaxSumsFiles = 256 << 20, 10_000
 )
 
-// identities gives the records of an input their positions. A record is the same as another if all records up to them are
+// identities gives records their positions by the content. A record is the same as another if all records up to them are
 // the same: names, inodes, line ends and bad lines do not matter, so a file may grow, be copied, or come through a pipe.
 //
 // A stream is named after its first record, and has a file with the checksum of each of its records. The first record that
@@ -68,16 +69,21 @@ func (d *identities) goOn(after lastPosition) {
 	}
 }
 
-func (d *identities) position(record string) source.Position {
+// identity returns the position of the next record. It calls branching before it turns to another stream, and fails only with that.
+func (d *identities) identity(record string, branching func(stream string) error) (source.Position, error) {
 	sum := sumOf(record)
 	for d.next.Stream == "" || !d.continues(sum) {
-		d.seek(d.branch(d.next, record))
+		next := d.branch(d.next, record)
+		if err := branching(next.Stream); err != nil {
+			return source.Position{}, err
+		}
+		d.seek(next)
 	}
 	at := d.next
 	if d.next.Offset++; at.Offset < eagerRecords {
 		d.flush()
 	}
-	return at
+	return at, nil
 }
 
 func sumOf(record string) uint32 { return uint32(xxhash.Sum64String(record)) }
@@ -150,7 +156,7 @@ func (d *identities) check(err error) {
 	}
 }
 
-// prune removes the files of checksums that were used longest ago. It always keeps the newest.
+// prune removes the files of checksums that were used longest ago, with their registers. It always keeps the newest.
 func prune(dir string, bytes int64, files int) {
 	entries, _ := os.ReadDir(dir)
 	var infos []fs.FileInfo
@@ -163,6 +169,7 @@ func prune(dir string, bytes int64, files int) {
 	for i, info := range infos {
 		if i > 0 && (bytes < 0 || i >= files) {
 			_ = os.Remove(filepath.Join(dir, info.Name()))
+			_ = os.Remove(filepath.Join(dir, strings.TrimSuffix(info.Name(), sumsSuffix)+registerSuffix))
 		}
 		bytes -= info.Size()
 	}

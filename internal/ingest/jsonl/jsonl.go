@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -94,7 +95,6 @@ func (r *reader) Read(ctx context.Context, sink source.Sink) error {
 		return cmp.Or(err, fmt.Errorf("no file that has text matches the pattern %s", r.File))
 	}
 	for _, e := range files {
-		ids.goOn(bookmark{})
 		if err := r.readOnce(ctx, e.path, ids, sink); err != nil {
 			return err
 		}
@@ -136,20 +136,47 @@ func (r *reader) stateDir() (string, error) {
 
 // readOnce reads an input to its end.
 func (r *reader) readOnce(ctx context.Context, path string, ids *positions, sink source.Sink) error {
-	name, size := path, int64(0)
-	if name == "-" {
-		name = "stdin"
-	} else if info, err := os.Stat(name); err != nil {
-		return err
-	} else {
-		size = info.Size()
+	if path == "-" {
+		return r.readPipe(ctx, "stdin", path, ids, sink)
 	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() || info.Size() == 0 {
+		return r.readPipe(ctx, path, path, ids, sink)
+	}
+	file, err := open(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, withoutPath(err))
+	}
+	defer file.close()
+	fill := func(w io.Writer) error {
+		_, err := io.Copy(w, io.NewSectionReader(file, 0, math.MaxInt64))
+		return withoutPath(err)
+	}
+	for err = errRewind; errors.Is(err, errRewind); {
+		ids.goOn(r.wholeInput(file), bookmark{})
+		err = r.readText(ctx, path, file.Size(), fill, ids, sink)
+	}
+	endsLine, _ := file.has([]byte("\n"), file.Size()-1)
+	return cmp.Or(err, ids.noteEnd(ctx, err != nil, !endsLine && !file.packed()))
+}
+
+// readPipe reads an input that can be read only once.
+func (r *reader) readPipe(ctx context.Context, name, path string, ids *positions, sink source.Sink) error {
+	ids.goOn(&input{path: name}, bookmark{})
+	return r.readText(ctx, name, 0, func(w io.Writer) error { return r.copyTo(w, path) }, ids, sink)
+}
+
+// readText reads what fill writes. size is 0 for a pipe.
+func (r *reader) readText(ctx context.Context, name string, size int64, fill func(io.Writer) error, ids *positions, sink source.Sink) error {
 	sink.Report(source.Status{})
 	// The end of ctx cannot interrupt the read of a pipe or a terminal, so that is left to a goroutine.
 	pipe, filler := io.Pipe()
 	defer pipe.Close()
 	defer context.AfterFunc(ctx, func() { filler.CloseWithError(ctx.Err()) })()
-	go func() { filler.CloseWithError(r.copyTo(filler, path)) }()
+	go func() { filler.CloseWithError(fill(filler)) }()
 	var used, stored atomic.Int64
 	var waits atomic.Bool
 	if size == 0 { // a pipe may never end
@@ -192,7 +219,11 @@ func (r *reader) readOnce(ctx context.Context, path string, ids *positions, sink
 		case err != nil && (!isBad || bad.Fatal):
 			return cmp.Or(leading.release(ctx, ""), fmt.Errorf("%s: %w", name, err))
 		}
-		if record, ok := ids.record(rec, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)}); ok {
+		record, ok, err := ids.record(ctx, rec, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)})
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if ok {
 			if err := leading.put(ctx, record, bad); err != nil {
 				return err
 			}
@@ -211,6 +242,10 @@ func (r *reader) copyTo(w io.Writer, path string) error {
 		in = f
 	}
 	_, err := io.Copy(w, in)
+	return withoutPath(err)
+}
+
+func withoutPath(err error) error {
 	if failure, ok := errors.AsType[*fs.PathError](err); ok {
 		return failure.Err
 	}

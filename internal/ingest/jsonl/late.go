@@ -42,7 +42,10 @@ func (l *leftFiles) valid() bool {
 
 // with adds a file that has ended at a bookmark.
 func (l *leftFiles) with(t *tail, b bookmark) *leftFiles {
-	files := slices.DeleteFunc(l.all(), func(file leftFile) bool { return file.First == b.First && file.Last == b.Last })
+	files := slices.DeleteFunc(l.all(), func(file leftFile) bool {
+		sameLeads := file.Lead.Number == b.Lead.Number && file.PrefixedLead.Number == b.PrefixedLead.Number
+		return file.First == b.First && file.Last == b.Last && sameLeads
+	})
 	files = append(files, leftAt(t, b))
 	slices.SortStableFunc(files, func(a, b leftFile) int { return a.Modified.Compare(b.Modified) })
 	return new(files[max(len(files)-maxLeft, 0):])
@@ -83,7 +86,9 @@ func (l latecomers) read(ctx context.Context, newest *tail) error {
 	if err != nil {
 		return err
 	}
-	defer f.ids.goOn(bookmark{lastPosition: f.ids.plain.last(), Prefixed: f.ids.prefixed.last()})
+	var reached bookmark
+	f.ids.markIn(&reached)
+	defer f.ids.goOn(f.ids.plain.in, reached)
 	for i := 0; i < len(files) && err == nil; i++ {
 		if !files[i].unchanged() {
 			err = l.readOn(ctx, &files[i], former)
@@ -145,6 +150,7 @@ func (l latecomers) readRest(ctx context.Context, left *leftFile, file *logFile)
 type toTheEnd struct{}
 
 func (toTheEnd) locate() (*tail, error) { return nil, fs.ErrNotExist }
+func (toTheEnd) lostName(*tail) string  { return "" }
 func (toTheEnd) lag(entry, int64) int64 { return 0 }
 
 func (toTheEnd) atEnd(t *tail) (again bool, err error) {

@@ -1,6 +1,7 @@
 package jsonl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -116,30 +117,42 @@ func (c cursor) forMemo() ([]byte, error) {
 
 // restoreChecksums writes those of the lines before a cursor that has come from the memo. Without them, a later file that begins
 // with the same line would be taken for one that was read.
-func (f *follower) restoreChecksums() {
+func (f *follower) restoreChecksums(ctx context.Context) error {
 	var files []entry // the first look at the files reports an error
 	marks := []bookmark{f.cursor.bookmark}
 	switch o := f.order.(type) {
 	case *chain:
 		files, _ = o.rotation.Load().former()
 		files = append(files, entriesOf([]string{f.File})...)
+		for _, left := range f.cursor.Left.all() {
+			marks = append(marks, left.bookmark)
+		}
 	case *fileSet:
 		files, _, _ = o.list()
 		marks = slices.AppendSeq(marks, maps.Values(f.cursor.Set.Others))
 	}
 	slices.SortFunc(marks, func(a, b bookmark) int { return a.Modified.Compare(b.Modified) })
 	for _, b := range marks {
+		if f.forgottenUntil.IsZero() {
+			f.forgottenUntil = b.Modified
+		}
+		if err := cmp.Or(f.ids.plain.reserve(ctx, b.Lead), f.ids.prefixed.reserve(ctx, b.PrefixedLead)); err != nil {
+			return err
+		}
 		i, err := b.find(files)
 		if i < 0 || err != nil {
 			continue
 		}
-		f.ids.goOn(bookmark{})
+		f.ids.goOn(nil, bookmark{})
 		for line := range f.linesOf(files[i].path) {
 			if int64(line.Line) > b.Last.Line {
 				break
 			}
-			f.ids.of(line).position(line.Text)
+			if _, err := f.ids.of(line).position(ctx, line.Text); err != nil {
+				return err
+			}
 		}
 	}
 	f.ids.flush()
+	return nil
 }

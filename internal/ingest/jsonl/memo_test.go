@@ -46,7 +46,7 @@ func TestALostStateDirectory(t *testing.T) {
 		"nothing happened":       {story: "stop; forget", want: "12", room: 99},
 		"two rotations":          {story: "stop; forget; write s.log 3; pack s.log s.log.2.gz; write s.log.1 4; write s.log 5", want: "12345", room: 99},
 		"the file is gone":       {story: "stop; forget; write s.log 3; remove s.log; write s.log 4", want: "124", room: 99, gaps: 1},
-		"files that begin alike": {story: "stop; forget; move s.log s.log.1; write s.log 134", want: "1234", room: 99},
+		"files that begin alike": {story: "stop; forget; move s.log s.log.1; write s.log 134", want: "12134", room: 99},
 		"an early kill":          {story: "write s.log 3; wait; stop; forget; write s.log 4; move s.log s.log.1; write s.log 5", want: "12345", room: 1},
 		"a later run's memo": {story: "stop; move s.log s.log.1; write s.log 3; start; wait; wait; remove s.log.1; wait; stop; forget; write s.log 4",
 			want: "1234", room: 99},

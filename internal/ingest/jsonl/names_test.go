@@ -110,7 +110,7 @@ func TestFilesOfALog(t *testing.T) {
 		{name: "a backfill, then a rotation", file: "s.log", want: "1234",
 			story: "write s.log.9 0; write s.log 1; once s.log; write s.log 2; move s.log s.log.2; write s.log.1 3; write s.log 4; start; wait; wait; away"},
 		{name: "a backfill, then whole files", file: "s.log", want: "123", story: "write s.log.2 1; once s.log*; write s.log.1 2; write s.log 3; start; wait; wait; away"},
-		{name: "a backfill of files that begin alike", file: "s.log", want: "1234",
+		{name: "a backfill of files that begin alike", file: "s.log", want: "121341",
 			story: "write s.log.2 12; write s.log.1 13; once s.log*; write s.log.1 4; write s.log 1; start; wait; away"},
 		{name: "a backfill of the present file", file: "s.log", want: "13", story: "write s.log.2 1; once s.log.2; write s.log.1 2; write s.log 3; once s.log; start; away"},
 		{name: "a missing number", file: "s.log", want: "134", gaps: [2]int{1, 1}, story: "write s.log 1; start; away; move s.log s.log.3; write s.log.1 3; write s.log 4"},

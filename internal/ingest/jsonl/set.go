@@ -73,6 +73,8 @@ type member struct {
 	refused bool
 	// reported is the last line that the sink has got.
 	reported int64
+	// lostName is the name that a rotation has taken from it since its last turn, or "".
+	lostName string
 }
 
 func (m *member) unchanged(e entry) bool {
@@ -252,6 +254,11 @@ func (s *fileSet) trace(list []entry) error {
 			if err != nil {
 				return err
 			}
+			if i >= 0 && !m.hasInodeOf(e) {
+				if renamed, _ := m.findRenamed(list); renamed >= 0 { // e only begins like it
+					i = -1
+				}
+			}
 			if stays = i >= 0 || m.refused || m.Last.Line == 0 && m.mayHaveGrownTo(e); stays {
 				m.quiet = time.Time{}
 			}
@@ -279,7 +286,10 @@ func (s *fileSet) trace(list []entry) error {
 			return err
 		case i >= 0:
 			files[changed[i].path] = &member{bookmark: m.bookmark, reported: m.reported}
-		case copied < 0 && m.Last.Line > 0 && (m.unfinished || time.Since(m.quiet) >= linger && !s.isFollowed(path)):
+			s.noteMove(files[changed[i].path], path, changed[i])
+		case copied >= 0:
+			s.noteMove(files[list[copied].path], path, list[copied])
+		case m.Last.Line > 0 && (m.unfinished || time.Since(m.quiet) >= linger && !s.isFollowed(path)):
 			lost = append(lost, path)
 		}
 	}
@@ -292,6 +302,20 @@ func (s *fileSet) trace(list []entry) error {
 	s.f.mark(0)
 	s.f.report(func(*source.Status) { s.f.file = entry{} })
 	return nil
+}
+
+// noteMove gives a member another turn if a rotation has moved its lines from a path to its file. m may be nil.
+func (s *fileSet) noteMove(m *member, from string, to entry) {
+	if m != nil && indexOf(s.f.rotatedOf(from), to.FileInfo) >= 0 {
+		m.lostName, m.read, m.visited = from, nil, false
+	}
+}
+
+// lostName implements order.
+func (s *fileSet) lostName(*tail) (name string) {
+	m := s.files[s.current]
+	name, m.lostName = m.lostName, ""
+	return name
 }
 
 // family returns what the names of the files of one log have in common.

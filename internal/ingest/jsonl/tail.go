@@ -47,11 +47,25 @@ type tail struct {
 	since time.Time
 	// rest is set once the file has ended. It has what the next file begins with of the last line.
 	rest io.Reader
+	// lineEnd is the text of rest.
+	lineEnd []byte
+	// displaced is set once the present file is known to be another one.
+	displaced bool
 }
 
 // resume returns a tail that goes on behind a bookmark in the file.
 func resume(file *logFile, b bookmark) *tail {
 	return &tail{logFile: file, offset: b.Last.end(), hasCursor: true}
+}
+
+// rewind makes the tail begin anew at an offset.
+func (t *tail) rewind(offset int64) {
+	if t.next != nil {
+		t.next.offset = t.next.start
+	}
+	t.offset, t.hasCursor = offset, false
+	t.edge, t.partial = nil, nil
+	t.rest, t.lineEnd = nil, nil
 }
 
 func (t *tail) begin(maxLine int) (err error) {
@@ -148,5 +162,6 @@ func (t *tail) end() {
 	t.rest = bytes.NewReader(nil)
 	if len(line) > 0 && jsonrecords.IsOneLine(string(t.partial), string(line)) {
 		t.rest, t.next.offset = bytes.NewReader(line), t.next.start+int64(len(line))
+		t.lineEnd = line
 	}
 }
