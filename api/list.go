@@ -11,9 +11,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/sieve"
+	"github.com/spexio/spex/internal/wire/detach"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/query"
 )
+
+// maxSharedBytes is the size up to which a listed instance may keep its record in memory, which saves a copy.
+const maxSharedBytes = 4 << 10
 
 // Filter has the fields that a list and a deletion by expression have in common.
 type Filter interface {
@@ -71,7 +76,11 @@ func (r *Reader) List(ctx context.Context, req *spexv1.ListInstancesRequest, aft
 		resp.NextPageToken, resp.ReachedTime = FormatPlace(fsm.Place{At: page.At, ID: page.Last}), timestamppb.New(page.At)
 	}
 	for _, v := range page.Matched {
-		resp.Instances = append(resp.Instances, r.listed(v))
+		in := r.listed(v)
+		if sieve.BytesOf(v) > maxSharedBytes {
+			in = detach.Copy(in)
+		}
+		resp.Instances = append(resp.Instances, in)
 	}
 	return resp, nil
 }

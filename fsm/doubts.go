@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"math"
+	"strings"
 
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -109,18 +110,24 @@ const maxUnindexed = 1000
 // Doubts counts the instances of a namespace that are in doubt, in no order. An empty spec matches all. Its time does not grow with
 // the number of instances.
 func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
-	s.find(search{namespace: namespace, spec: spec, only: Only{Overdue: true}, unindexed: true, order: byLastStep, limit: maxUnindexed}, func(hits []hit) {
-		counts := map[classKey]int{}
+	counts := map[classKey]int{}
+	q := search{namespace: namespace, spec: spec, only: Only{Overdue: true}, unindexed: true, order: byLastStep, limit: maxUnindexed}
+	for more := true; more && q.limit > 0; {
+		q.after, more = s.find(q, func(hits []hit) {
+			q.limit -= max(len(hits), 1)
+			for _, h := range hits {
+				if in := s.records.recordOf(h.cached).instance(); in != nil {
+					counts[classKey{h.summary.spec, strings.Clone(in.state), knowsDoubts, s.spec(in.spec).doubtsOf(in)}]++
+				}
+			}
+		})
+	}
+	s.reading(func() {
 		s.records.eachClass(namespace, spec, func(c *classKey, n int) {
 			counts[classKey{c.spec, c.state, c.traits & knowsDoubts, c.doubts}] += n
 		})
-		for _, h := range hits {
-			if in := s.records.recordOf(h.cached).instance(); in != nil {
-				counts[classKey{in.spec, in.state, knowsDoubts, s.spec(in.spec).doubtsOf(in)}]++
-			}
-		}
 		for c, n := range counts {
-			if n <= 0 {
+			if n <= 0 || s.spec(c.spec) == nil { // the version may be gone since its instances were read
 				continue
 			}
 			p, d := s.spec(c.spec), c.doubts

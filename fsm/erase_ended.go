@@ -108,10 +108,13 @@ func (rs *records) incarnations(keys []Key) map[Key]uint64 {
 	})
 	slices.SortFunc(keys, Key.Compare)
 	for part := range slices.Chunk(slices.Compact(keys), lookupsAtOnce) {
-		values, err := rs.read(rs.store, part)
-		rs.must(err)
+		found, errs := make([]uint64, len(part)), make([]error, len(part))
+		rs.must(rs.visit(rs.store, part, func(i int, value []byte) {
+			found[i], errs[i] = peekIncarnation(storedRecordOf(value).packed)
+		}))
 		for i, key := range part {
-			note(key, values[i].packed)
+			rs.must(errs[i])
+			live[key] = found[i]
 		}
 	}
 	return live

@@ -1,17 +1,26 @@
 package fsm
 
-import "time"
+import (
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/sieve"
+)
 
 // Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their
-// ids. after and through are as for Uninitialised. It looks at up to limit identifiers; if there are more, cut is the last of them.
+// ids. after and through are as for Uninitialised. It looks at up to limit identifiers, and at fewer if they are large. If there
+// are more, cut is the last of them.
 func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
 	keys, more := s.waitingKeys(namespace, after, through, before, limit)
-	for _, key := range keys { // each may be a read of the store, so Apply gets its turns between them
-		s.reading(func() {
-			if r := s.records.peek(key); r != nil && r.live != nil {
-				list = append(list, s.candidate(r))
-			}
-		})
+	bytes := 0
+	for i, key := range keys { // each may be a read of the store, so Apply gets its turns between them
+		if bytes >= sieve.MaxBytes {
+			return list, keys[i-1].ID
+		}
+		had := len(list)
+		list = s.appendCandidate(list, key)
+		if len(list) > had {
+			bytes += sieve.BytesOf(list[had])
+		}
 	}
 	if more {
 		cut = keys[len(keys)-1].ID

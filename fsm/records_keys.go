@@ -168,8 +168,17 @@ func storedRecordOf(value []byte) storedRecord {
 // read returns the records of keys, which are in order. Those of other slots are absent.
 func (c *contents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
 	values := make([]storedRecord, len(keys))
+	err := c.visit(store, keys, func(i int, value []byte) { values[i] = storedRecordOf(value) })
+	if err != nil {
+		return nil, err
+	}
+	return values, nil
+}
+
+// visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
+func (c *contents) visit(store kv.Reader, keys []Key, found func(i int, value []byte)) error {
 	if len(c.classes) == 0 {
-		return values, nil
+		return nil
 	}
 	encoded, buf := make([][]byte, len(keys)), make([]byte, 0, 64*len(keys))
 	for i, key := range keys {
@@ -179,13 +188,13 @@ func (c *contents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
 	}
 	err := store.Get(encoded, func(i int, value []byte) {
 		if c.slots.Owns(keys[i]) {
-			values[i] = storedRecordOf(value)
+			found(i, value)
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read an instance: %w", err)
+		return fmt.Errorf("read an instance: %w", err)
 	}
-	return values, nil
+	return nil
 }
 
 // scanRecords visits the records of the shard from a key up to another. value is valid only during the call.

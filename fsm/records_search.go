@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"sync"
 
@@ -108,6 +107,9 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 		s.fail(err)
 		return rank{}, false
 	}
+	if stored.full {
+		q.only.Sieve.NoteCut()
+	}
 	found := best[hit]{limit: q.limit + 1, compare: func(a, b hit) int { return a.compare(b.rank) }}
 	for _, h := range stored.hits {
 		switch {
@@ -192,6 +194,8 @@ type storeSearch struct {
 	hits    []hit
 	through rank
 	more    bool
+	// full is set if bounds.bytes has ended the read.
+	full bool
 }
 
 // runWithout gives up a lock while the search runs. It takes the lock again also after a panic, since the caller defers its release.
@@ -236,14 +240,16 @@ func (x *storeSearch) check(key Key, r storedRecord) {
 }
 
 func (x *storeSearch) walkIDs() error {
-	walked := 0
+	walked, bytes := 0, 0
 	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), beyond(appendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
-		if x.more = len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked; x.more {
+		x.full = bytes >= x.bounds.bytes
+		if x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked; x.more {
 			return false
 		}
 		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil {
 			x.check(key, storedRecordOf(value))
+			bytes += len(value)
 		}
 		walked, x.through = walked+1, rank{id: key.ID}
 		return true
@@ -299,23 +305,4 @@ func (x *storeSearch) readClasses() error {
 		}
 	}
 	return x.fetch(&first)
-}
-
-// fetch reads the records of the first instances in an index.
-func (x *storeSearch) fetch(first *best[rank]) error {
-	var keys []Key
-	for _, r := range first.sorted() {
-		keys = append(keys, Key{x.namespace, r.id})
-	}
-	x.through, x.more = first.bound, first.full
-	slices.SortFunc(keys, Key.Compare)
-	keys = slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next
-	values, err := x.read(x.store, keys)
-	for i, r := range values {
-		if r.packed == "" {
-			x.hits = append(x.hits, hit{rank{id: keys[i].ID}, &cached{key: keys[i]}})
-		}
-		x.check(keys[i], r)
-	}
-	return err
 }

@@ -11,7 +11,6 @@ func (h hit) sift(by *sieve.Sieve) (ruledOut bool) {
 	ruledOut = fails || lacksKey && by.NeedsKeys
 	if ruledOut {
 		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.at, ID: h.id, LacksKey: lacksKey})
-		by.Bytes += len(h.packed)
 	}
 	return ruledOut
 }

@@ -13,6 +13,8 @@ type Candidate struct {
 	Terminal bool
 }
 
+type weight = sieve.Weight
+
 // Only narrows a search for instances. The search skips all others at almost no cost.
 type Only struct {
 	// OffModel stands for instances that have left their model.
@@ -70,10 +72,14 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 }
 
 func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
+	if by := q.only.Sieve; by != nil && by.ID != "" {
+		return s.appendCandidate(nil, Key{q.namespace, by.ID}), rank{}, false
+	}
 	var cutAt *rank
+	bytes := 0
 	last, more = s.find(q, func(hits []hit) {
 		for i, h := range hits {
-			if q.only.Sieve.IsFull(len(list)) {
+			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
 				cutAt = &hits[i-1].rank
 				return
 			}
@@ -83,16 +89,30 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 			}
 			if r := s.records.recordOf(h.cached); r != nil {
 				list = append(list, s.candidate(r))
+				bytes += sieve.BytesOf(list[len(list)-1])
 			}
 		}
 	})
 	if cutAt != nil {
+		q.only.Sieve.NoteCut()
 		return list, *cutAt, true
 	}
 	return list, last, more
 }
 
+// appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
+func (s *Shard) appendCandidate(list []Candidate, key Key) []Candidate {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if r := s.records.peek(key); r != nil && r.live != nil {
+		return append(list, s.candidate(r))
+	}
+	return list
+}
+
 // candidate describes a record that has an instance.
 func (s *Shard) candidate(r *record) Candidate {
-	return Candidate{s.addDeadlines(s.viewOf(r), r.live), s.endingOf(s.spec(r.spec), r.live.state) >= doubtful}
+	v := s.addDeadlines(s.viewOf(r), r.live)
+	v.weight = weight(r.viewBytes())
+	return Candidate{v, s.endingOf(s.spec(r.spec), r.live.state) >= doubtful}
 }

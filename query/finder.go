@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -131,14 +130,42 @@ func (f *finder) search(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, 
 	return slices.DeleteFunc(list, f.otherID), fsm.Place{ID: last}, more && f.mayBe(last)
 }
 
-// fewByTime returns the instances within the bounds of time as a source in the order of the ids, if one read finds them
-// all. A search by id would pass over all the others.
+// fewByTime returns the instances within the bounds of time as a source in the order of the ids, if they are
+// few. A search by id would pass over all the others.
 func (f *finder) fewByTime() (read source, few bool) {
 	if only := f.only(); only.Since.IsZero() && only.Until.IsZero() || f.needs.prefix != "" {
 		return nil, false
 	}
-	all, _, more := f.latest(fsm.Place{}, chunk)
-	return f.sourceOf(all), !more
+	return f.gather(f.latest, chunk, func() bool { return false })
+}
+
+// gather returns all instances of a source in another order as a source for one page, unless it must look at more than most for them.
+func (f *finder) gather(from source, most int, stop func() bool) (read source, few bool) {
+	var all []fsm.Candidate
+	var places []fsm.Place
+	bytes := 0
+	for after, looked, more := (fsm.Place{}), 0, true; more; {
+		if looked > 0 && (looked >= most || stop()) {
+			return nil, false
+		}
+		var list []fsm.Candidate
+		f.sieve.Cut = false
+		list, after, more = from(after, chunk)
+		if f.sieve.Cut {
+			looked += max(len(list), 1)
+		} else {
+			looked += chunk
+		}
+		all, places = append(all, list...), f.order.appendPlaces(places, list)
+		bytes += bytesOf(list)
+		if bytes > sieve.MaxBytes {
+			all = nil
+		}
+	}
+	if bytes > sieve.MaxBytes {
+		return f.sourceAt(places), true
+	}
+	return f.sourceOf(all), true
 }
 
 // sourceOf returns a source for one page that has just these candidates.
@@ -160,41 +187,11 @@ func (f *finder) mayBe(id string) bool {
 
 func (f *finder) otherID(c fsm.Candidate) bool { return !f.mayBe(c.Key.ID) }
 
-// withWaiting adds to a source the instances that are stuck only by a held step. No index by age has them.
-func (f *finder) withWaiting(read source) source {
-	if f.Stuck <= 0 {
-		return read
-	}
-	var waiting []fsm.Candidate
-	if f.order != byID {
-		waiting, _ = f.waiting("", "", math.MaxInt)
-	}
-	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
-		list, last, more := read(after, want)
-		if !more {
-			last = fsm.Place{}
-		}
-		if f.order == byID {
-			var cut string
-			if waiting, cut = f.waiting(after.ID, last.ID, chunk); cut != "" {
-				last, more = fsm.Place{ID: cut}, true
-			}
-		}
-		list = slices.DeleteFunc(append(list, waiting...), func(c fsm.Candidate) bool {
-			at := f.order.placeOf(c.InstanceView)
-			return ComparePlaces(at, after) <= 0 || more && ComparePlaces(at, last) > 0
-		})
-		f.order.sort(list)
-		return slices.CompactFunc(list, func(a, b fsm.Candidate) bool { return a.Key == b.Key }), last, more
-	}
-}
-
-// waiting is like fsm.Shard.Waiting, for the instances that the fields of the selection allow.
-func (f *finder) waiting(after, through string, limit int) (list []fsm.Candidate, cut string) {
-	list, cut = f.machine.Waiting(f.Namespace, after, through, f.now.Add(-f.Stuck), limit)
-	return slices.DeleteFunc(list, func(c fsm.Candidate) bool {
-		return f.otherID(c) || f.Spec != "" && c.Spec.Name != f.Spec || f.State != "" && c.State != f.State
-	}), cut
+// unwanted reports whether the fields of the selection rule out an instance that no index has selected.
+func (f *finder) unwanted(c fsm.Candidate) bool {
+	otherSpec := f.Spec != "" && c.Spec.Name != f.Spec
+	otherState := f.State != "" && c.State != f.State
+	return f.otherID(c) || otherSpec || otherState
 }
 
 // shortRead is the least that a read counts against the budget of a page, in instances, if it returns fewer than were asked for
@@ -204,14 +201,17 @@ const shortRead = 1000
 // fill examines the candidates of a source until the page is full or has reached a bound. It always gets past after.
 func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool) (Page, error) {
 	page, cost, bytes, looked := Page{Last: after.ID, At: after.At}, uint64(0), 0, 0
+	held := 0
 	ended := func() bool {
-		return len(page.Matched) == limit || bytes >= MaxPageBytes || looked >= f.budget() || cost >= MaxPageCost || stop()
+		isFull := len(page.Matched) == limit || bytes >= MaxPageBytes || held >= sieve.MaxBytes
+		return isFull || looked >= f.budget() || cost >= MaxPageCost || stop()
 	}
 	long := 0
 	for {
 		// Where an index has narrowed a filter, nearly all candidates match. So the reads begin small.
 		want := max(long, min(chunk, max(limit-len(page.Matched), looked)))
 		f.sieve.NeedsKeys = f.countsByKeys(&page)
+		f.sieve.Cut = false
 		list, last, more := read(page.place(), want)
 		for at, seen := range f.withRuledOut(list) {
 			if looked > 0 && ended() {
@@ -236,6 +236,7 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 			if ok {
 				page.Matched = append(page.Matched, c.InstanceView)
 				bytes += MetaBytes(c.Meta)
+				held += sieve.BytesOf(c)
 			}
 		}
 		if page.More = more; !more {
@@ -243,7 +244,9 @@ func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool)
 		}
 		page.reach(last)
 		inVain := want - len(list) - len(f.sieve.RuledOut)
-		if inVain > 0 && !f.sieve.IsFull(len(list)) {
+		if f.sieve.Cut { // few large records are as much work as a usual read
+			looked += max(chunk-len(list)-len(f.sieve.RuledOut), 0)
+		} else if inVain > 0 && !f.sieve.IsFull(len(list)) {
 			looked += max(shortRead, inVain)
 		}
 		if ended() {

@@ -8,11 +8,8 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-// Bounds of one read while the sieve rules out nearly all instances.
-const (
-	siftedChunk = 10_000
-	siftedBytes = 8 << 20
-)
+// siftedChunk bounds the instances of one read while the sieve rules out nearly all of them.
+const siftedChunk = 10_000
 
 // sifted lets a source that reads the machine rule out instances by their metadata.
 func (f *finder) sifted(read source) source {
@@ -23,7 +20,6 @@ func (f *finder) sifted(read source) source {
 	f.sieve.MaxPassed = chunk
 	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
 		f.sieve.RuledOut = f.sieve.RuledOut[:0]
-		f.sieve.Bytes = 0
 		list, last, more := read(after, want)
 		f.sieve.RuledOut = slices.DeleteFunc(f.sieve.RuledOut, func(p sieve.Place) bool { return !f.mayBe(p.ID) })
 		return list, last, more
@@ -45,8 +41,10 @@ func (f *finder) longRead(passed, missing int) int {
 	if f.order == byID || needed <= chunk {
 		return 0
 	}
-	bytesOfOne := f.sieve.Bytes / ruledOut
-	return min(needed, siftedChunk, siftedBytes/max(bytesOfOne, 1))
+	if f.sieve.Cut { // to ask for many more would only walk the index in vain
+		needed = min(needed, 2*(ruledOut+passed))
+	}
+	return min(needed, siftedChunk)
 }
 
 // seenInstance is an instance of a read. Its candidate is nil if the sieve has ruled it out.

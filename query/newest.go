@@ -40,16 +40,7 @@ func (f *finder) fewByPrefix(stop func() bool) (read source, few bool) {
 	if f.needs.prefix == "" {
 		return nil, false
 	}
-	var all []fsm.Candidate
-	for after, looked, more := (fsm.Place{}), 0, true; more; looked += chunk {
-		if looked > 0 && (looked >= f.budget()/4 || stop()) {
-			return nil, false
-		}
-		var list []fsm.Candidate
-		list, after, more = f.search(after, chunk)
-		all = append(all, list...)
-	}
-	return f.sourceOf(all), true
+	return f.gather(f.search, f.budget()/4, stop)
 }
 
 // Newest returns the first limit instances in the order of Latest, however many it must examine for them.

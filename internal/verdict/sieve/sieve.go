@@ -25,8 +25,17 @@ type Sieve struct {
 	MaxPassed int
 	// RuledOut has the instances that cannot match, in the order of the search. They count as examined.
 	RuledOut []Place
-	// Bytes is the size of their packed records.
-	Bytes int
+	// Cut is set if a read has ended early at MaxPassed or MaxBytes.
+	Cut bool
+	// ID, if set, replaces all other demands: the read returns just this instance.
+	ID string
+}
+
+// NoteCut sets Cut. The sieve may be nil.
+func (s *Sieve) NoteCut() {
+	if s != nil {
+		s.Cut = true
+	}
 }
 
 // IsFull reports whether a read must end after so many instances have passed. The sieve may be nil.
