@@ -5,9 +5,11 @@ import "time"
 const (
 	// entryTime is the time that an entry has for costly instances, and once more for all others.
 	entryTime = 50 * time.Millisecond
-	// riskyOfOne and riskyOfAll bound the risky commands of an entry.
-	riskyOfOne = 8
-	riskyOfAll = 128
+	// riskyOfOne bounds the risky commands of one instance in an entry. The bound for all instances begins at riskyAtFirst, and
+	// doubles up to riskyAtMost while such commands turn out cheap.
+	riskyOfOne   = 8
+	riskyAtFirst = 12
+	riskyAtMost  = 128
 	// shortLife is the number of steps from which a meter remembers an instance. An entry has no more commands of an unknown
 	// instance, since all of them may be late.
 	shortLife = 12
@@ -24,6 +26,8 @@ type Budget struct {
 	meter *Meter
 	// transit is the time that an entry takes apart from its applying.
 	transit time.Duration
+	// riskyOfAll is the present bound for all instances.
+	riskyOfAll int
 
 	// The fields below are about the entry that is being filled.
 	instances map[Instance]admitted
@@ -44,7 +48,7 @@ func NewBudget(meter *Meter) *Budget {
 	if meter == nil {
 		return nil
 	}
-	return &Budget{meter: meter, instances: map[Instance]admitted{}}
+	return &Budget{meter: meter, riskyOfAll: riskyAtFirst, instances: map[Instance]admitted{}}
 }
 
 // Begin begins an entry that has room for so many commands, and returns how many the entry should get.
@@ -85,7 +89,7 @@ func (b *Budget) Admit(cmd Command) bool {
 		}
 		b.costly += in.cost
 	case risky:
-		if b.risky >= scaled(b, riskyOfAll) {
+		if b.risky >= scaled(b, b.riskyOfAll) {
 			return false
 		}
 		b.risky++
@@ -99,8 +103,13 @@ func (b *Budget) End(took time.Duration) {
 	if b == nil {
 		return
 	}
+	applying := b.meter.pace().lastEntry
+	b.riskyOfAll = riskyAtFirst
+	if applying < b.costly+scaled(b, entryTime) {
+		b.riskyOfAll = min(max(2*b.risky, riskyAtFirst), riskyAtMost)
+	}
 	// The estimate rises slowly, so that a few slow writes to a disk do not lift the limits.
-	b.transit = min(max(took-b.meter.pace().lastEntry, 0), b.transit+usualTransit/4)
+	b.transit = min(max(took-applying, 0), b.transit+usualTransit/4)
 }
 
 // scaled returns a limit for the budget's time of replication.

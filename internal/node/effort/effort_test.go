@@ -108,7 +108,7 @@ func TestManyInstancesShareTheLimits(t *testing.T) {
 		want  int
 	}{
 		"short and cheap": {time.Microsecond, 3, 500},
-		"long":            {time.Microsecond, 100, riskyOfAll},
+		"long":            {time.Microsecond, 100, riskyAtFirst},
 		"slow":            {entryTime / 100, 3, 100},
 		"costly":          {40 * time.Millisecond, 3, 5},
 	} {
@@ -119,6 +119,23 @@ func TestManyInstancesShareTheLimits(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRiskyStepsGetMoreRoomWhileTheyAreCheap(t *testing.T) {
+	onReplica(t, func(t *testing.T, r *replica) {
+		r.apply(stepsOf(1, 500, ofManyWallets), 0, 100)
+		late := stepsOf(1, 500, ofManyWallets, backwards)
+		var got []int
+		for _, each := range []time.Duration{0, 0, 0, 0, 0, time.Millisecond, 0} {
+			n := r.admits(late)
+			r.apply(late[:n], each, 100)
+			r.budget.End(0)
+			got = append(got, n)
+		}
+		if want := "[12 24 48 96 128 128 12]"; fmt.Sprint(got) != want {
+			t.Errorf("the entries take %v steps, want %s", got, want)
+		}
+	})
 }
 
 func TestACostlyInstanceGoesOnAndRecovers(t *testing.T) {
