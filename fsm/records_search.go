@@ -247,7 +247,8 @@ func (x *storeSearch) walkIDs() error {
 		if x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked; x.more {
 			return false
 		}
-		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil {
+		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
+		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil && key.ID != x.after.id {
 			x.check(key, storedRecordOf(value))
 			bytes += len(value)
 		}
