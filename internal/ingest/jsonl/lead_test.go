@@ -53,6 +53,8 @@ func (w *world) tell(story string) string {
 			}
 		case "deaf", "hear":
 			w.with(func() { w.deaf = words[0] == "deaf" })
+		case "dated":
+			w.options.Dated = true
 		case "wipe":
 			w.store = newStore()
 		case "downgrade":
@@ -99,6 +101,10 @@ func TestWholeFilesThatBeginAlike(t *testing.T) {
 		"equal, but renamed":  {"write a.log 12; once a.log; move a.log a.log.1; write a.log 12; once a.log; once a.log*", "1212", ""},
 		"a copy that grew":    {"write a.log 12; write b.log 123; once *.log", "123", mayBeCopied},
 		"it differs later":    {"write a.log 12; write b.log 1; once *.log; write b.log 3; once *.log", "1213", mayBeCopied},
+		"later, in own runs":  {"write a.log 12; write b.log 1; once a.log; once b.log; write b.log 3; once b.log", "1213", mayBeCopied},
+		"dated, a pattern":    {"dated; " + two + "once *.log; once *.log; once b.log", "123124", ""},
+		"dated, edited copy":  {"dated; " + two + "once a.log; once b.log", "1234", mayBeEdited},
+		"dated, a newer copy": {"dated; write a.log 12; once a.log; move a.log a.log.1; write a.log 123; once a.log", "123", mayBeCopied},
 		"an edit":             {"write a.log 123; once a.log; copy a.log a.log.bak; truncate a.log; write a.log 124; once a.log", "1234", mayBeEdited},
 		"an edit of the twin": {two + "once *.log; truncate b.log; write b.log 125; once *.log", "1231245", mayBeEdited},
 		"a mended copy":       {"write a.log 1294; refuse a.log; write b.log 1234; once b.log", "1234", mayBeEdited},

@@ -29,7 +29,7 @@ type recognition struct {
 // Why equal lines count once, although they may be those of another file.
 const (
 	mayBeEdited = "this input begins like an earlier one and then differs: it is taken for an edited version, so the equal lines count once; " +
-		"if it is another log, give each log a file with a name of its own"
+		"if it is another log, give each log a name of its own, and read them with one pattern"
 	mayBeCopied = "no line so far tells this file from an earlier input: it is taken for a copy, so the equal lines count once; " +
 		"if it is another log, give each event a time or an id"
 )
@@ -100,7 +100,8 @@ func (r *recognition) compareWith(owner *knownFile) (file *knownFile, doubt stri
 		r.other = beginning{}
 	}
 	if !r.differs() {
-		if !r.in.forgotten && r.followsRotation(owner) {
+		mayBeNew := !r.in.forgotten && !r.in.Dated // a new log would not repeat the times of an old one
+		if mayBeNew && r.followsRotation(owner) {
 			return r.withLead(), ""
 		}
 		return r.copyOf(owner)
@@ -127,6 +128,9 @@ func (r *recognition) original(owner *knownFile) *knownFile {
 	if r.in.forgotten {
 		return owner
 	}
+	if r.in.Dated && !r.anyBegins(slices.Concat(r.rotated, matches(r.in.File)), r.other) {
+		return owner // lines with equal times are other events only if the mapping reads both files
+	}
 	namesake := r.newest(func(f *knownFile) bool { return slices.Contains(f.Paths, r.in.path) })
 	if namesake != nil && namesake.Open && r.marked[namesake.Mark] {
 		return nil
@@ -144,6 +148,9 @@ func (r *recognition) original(owner *knownFile) *knownFile {
 // standsBeside reports whether another file of the log shows that this one is no version of a suspect.
 func (r *recognition) standsBeside(suspect, owner *knownFile) bool {
 	others := slices.Concat(r.rotated, r.in.relatives())
+	if !suspect.Broken && suspect.Origin != "" { // this file may have passed for a copy while it was short
+		others = append(others, entriesOf([]string{suspect.Origin})...)
+	}
 	if suspect != owner {
 		return r.anyBegins(others, suspect.Mark)
 	}

@@ -58,8 +58,10 @@ func (s Source) Abilities() source.Abilities {
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
 	o.Name, o.Fields, o.Needs, o.Seeds = m.Name, m.paths(), m.needs(), append(m.seeds(), o.Seeds...)
 	o.FormerSeeds, o.Checksum = m.formerSeeds, m.Checksum
+	o.Dated = true
 	for _, s := range m.Steps {
 		o.IDFields = append(o.IDFields, s.id.Paths()...)
+		o.Dated = o.Dated && s.time != nil
 	}
 	s, err := m.Source.open(o)
 	if err != nil {

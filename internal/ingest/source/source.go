@@ -56,6 +56,8 @@ type Options struct {
 	Fields [][]string
 	// IDFields has those of them that name instances.
 	IDFields [][]string
+	// Dated is set if each step takes its time from its record.
+	Dated bool
 	// Needs has the columns that the mapping reads, if the records are changes of rows.
 	Needs []Need
 	// Expected says what the mapping and its specifications take a column to have. It may be nil.
