@@ -139,13 +139,17 @@ func (f *finder) fewByTime() (read source, few bool) {
 	return f.gather(f.latest, chunk, func() bool { return false })
 }
 
+// maxGatheredBytes bounds the work of gather, which each page does anew.
+const maxGatheredBytes = 16 << 20
+
 // gather returns all instances of a source in another order as a source for one page, unless it must look at more than most for them.
 func (f *finder) gather(from source, most int, stop func() bool) (read source, few bool) {
 	var all []fsm.Candidate
 	var places []fsm.Place
 	bytes := 0
 	for after, looked, more := (fsm.Place{}), 0, true; more; {
-		if looked > 0 && (looked >= most || stop()) {
+		tooMuch := looked >= most || bytes >= maxGatheredBytes
+		if looked > 0 && (tooMuch || stop()) {
 			return nil, false
 		}
 		var list []fsm.Candidate
