@@ -94,6 +94,15 @@ func TestFailpointSplitting(t *testing.T) {
 			s := startSplitting(t, "kill@1", splitStages())
 			s.throughAllStages(s.reviveDead)
 			s.rearm()
+			// On a busy machine, all deadlines can pass during the first kills, before the shard divides.
+			for again := 0; again < 3 && !s.timers.awaitMoved(); again++ {
+				for _, stage := range splitStages() {
+					s.left[stage] = true
+				}
+				s.rearm()
+				s.throughAllStages(s.reviveDead)
+				s.rearm()
+			}
 			s.finish()
 		}
 	})

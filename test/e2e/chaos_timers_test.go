@@ -221,6 +221,20 @@ func (w *timers) keepAdding() {
 	w.stopAdding = func() { stop(); work.Wait() }
 }
 
+// awaitMoved reports whether a deadline passes in another shard than it was set in, within some seconds.
+func (w *timers) awaitMoved() bool {
+	for range 100 {
+		w.mu.Lock()
+		moved := w.moved
+		w.mu.Unlock()
+		if moved > 0 {
+			return true
+		}
+		wait(100 * time.Millisecond)
+	}
+	return false
+}
+
 // check waits until all due reports have arrived and the watch is quiet. Any other report is an
 // error.
 func (w *timers) check(t *testing.T) {
