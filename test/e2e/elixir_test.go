@@ -45,6 +45,8 @@ func (e elixir) run(args ...string) string {
 	cmd := exec.Command("elixir", args...)
 	cmd.Dir = e.dir
 	cmd.Env = append(os.Environ(), "SPEX_URL="+e.url, "DOCS="+e.docs, "LC_ALL=C.UTF-8")
+	// By default, Erlang's schedulers spin and yield while they wait, which makes them crawl on a busy machine.
+	cmd.Env = append(cmd.Env, "ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		e.t.Fatalf("elixir %s: %v\n%s", strings.Join(args, " "), err, out)
