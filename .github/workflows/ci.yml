@@ -21,7 +21,7 @@ jobs:
         include:
           - {name: lint, steps: format docs modules workflows reference protobuf vet staticcheck}
           - {name: test, steps: test}
-          - {name: race, steps: race postgres}
+          - {name: race, steps: race}
           - {name: e2e, steps: sdk e2e latency}
           - {name: compatibility, steps: compatible released install upgrade}
           - {name: chart, steps: chart}

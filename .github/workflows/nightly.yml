@@ -26,6 +26,7 @@ jobs:
           - full-e2e
           - full-failpoints
           - full-upgrade
+          - postgres
           - full-postgres
           - full-outbox
           - full-race-relay
