@@ -24,6 +24,7 @@ import (
 type world struct {
 	*testing.T
 	*store
+	disk    disk
 	config  Config
 	options source.Options
 	// pattern, if set, is followed in the place of the file.
@@ -35,10 +36,17 @@ type world struct {
 	stop      func()
 }
 
+// inWorld runs a test twice: with new inodes for new files, and with the inodes of removed files.
 func inWorld(t *testing.T, test func(*world)) {
+	t.Run("new inodes", func(t *testing.T) { onDisk(t, false, test) })
+	t.Run("reused inodes", func(t *testing.T) { onDisk(t, true, test) })
+}
+
+func onDisk(t *testing.T, reuses bool, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		w := &world{T: t, store: newStore(), options: options(nil), stop: func() {}}
+		w.disk = disk{t: t, reuses: reuses, attic: t.TempDir()}
 		w.config = Config{File: filepath.Join(dir, "app.log"), Follow: true, StateDir: filepath.Join(dir, "state")}
 		w.reopen()
 		defer func() {
@@ -114,21 +122,21 @@ func (w *world) shift(pack bool) string {
 	}
 	if info, err := os.Stat(name(2)); err == nil && pack {
 		text, err := os.ReadFile(name(2))
-		must(w, errors.Join(err, os.WriteFile(name(2)+".gz", packed(text), 0o600), os.Chtimes(name(2)+".gz", time.Time{}, info.ModTime()), os.Remove(name(2))))
+		must(w, errors.Join(err, w.disk.write(name(2)+".gz", packed(text)), os.Chtimes(name(2)+".gz", time.Time{}, info.ModTime()), w.disk.remove(name(2))))
 	}
 	return name(1)
 }
 
 func (w *world) rename(pack bool) {
 	must(w, os.Rename(w.config.File, w.shift(pack)))
-	must(w, os.WriteFile(w.config.File, nil, 0o600))
+	must(w, w.disk.write(w.config.File, nil))
 }
 
 func (w *world) copyTruncate(pack bool) {
 	w.pass(time.Millisecond)
 	text, err := os.ReadFile(w.config.File)
 	to := w.shift(pack)
-	must(w, errors.Join(err, os.WriteFile(to, text, 0o600), os.Truncate(w.config.File, 0)))
+	must(w, errors.Join(err, w.disk.write(to, text), os.Truncate(w.config.File, 0)))
 	w.touch(to)
 }
 

@@ -19,9 +19,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	long.DiskInMemory()
+	goleak.VerifyTestMain(m)
+}
 
 // store is a sink that drops what is not past the position of its stream, as Spex does.
 type store struct {

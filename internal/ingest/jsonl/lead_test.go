@@ -98,7 +98,8 @@ func TestWholeFilesThatBeginAlike(t *testing.T) {
 		"read without a lead": {two + "pipe a.log; pipe b.log; write b.log 5; once *.log", "12345", mayBeEdited},
 		"only checksums":      {two + "pipe a.log; once b.log; once a.log", "123124", ""},
 		"a rotation":          {"write a.log 12; once a.log; pack a.log a.log.1.gz; write a.log 13; once a.log", "1213", ""},
-		"equal, but renamed":  {"write a.log 12; once a.log; move a.log a.log.1; write a.log 12; once a.log; once a.log*", "1212", ""},
+		"short, but renamed":  {"write a.log 12; once a.log; move a.log a.log.1; write a.log 1; once a.log; once a.log*", "121", ""},
+		"a copy and a backup": {"write a.log 12; once a.log; move a.log a.log.1; write a.log 123; once a.log; once a.log*", "123", mayBeCopied},
 		"a copy that grew":    {"write a.log 12; write b.log 123; once *.log", "123", mayBeCopied},
 		"it differs later":    {"write a.log 12; write b.log 1; once *.log; write b.log 3; once *.log", "1213", mayBeCopied},
 		"later, in own runs":  {"write a.log 12; write b.log 1; once a.log; once b.log; write b.log 3; once b.log", "1213", mayBeCopied},
@@ -138,6 +139,8 @@ func TestFollowedFilesThatBeginAlike(t *testing.T) {
 		"unread lines, copied":  {story: "stop; write s.log 3; " + cut + "write s.log 124; start", want: "3124"},
 		"late lines":            {story: rename + "write s.log 123; wait; away; write s.log.1 4; back", want: "1234"},
 		"the first is removed":  {story: rename + "write s.log 3; wait; wait; remove s.log.1; wait; away; " + rename + "write s.log 1; back", want: "31"},
+		"the first is packed":   {story: rename + "write s.log 3; wait; wait; pack s.log.1 s.log.2.gz; away; " + rename + "write s.log 14; back", want: "314"},
+		"gone, and one differs": {story: rename + "write s.log 3; wait; wait; remove s.log.1; wait; away; " + rename + "write s.log 14; back", want: "314"},
 		"a kill":                {story: "deaf; " + rename + "write s.log 1; wait; stop; hear; write s.log 3; start", want: "13"},
 		"a second reading":      {story: rename + "write s.log 1; wait; write s.log 3; wait; stop; once s.log*; pipe s.log", want: "13"},
 		"an upgrade":            {story: "stop; downgrade; write s.log 3; " + rename + "write s.log 124; start", want: "3124"},
@@ -157,6 +160,30 @@ func TestFollowedFilesThatBeginAlike(t *testing.T) {
 					log := w.tell("write s.log 12; start; wait; " + strings.NewReplacer(away...).Replace(c.story))
 					if got := numbersOf(w.records); got != "12"+c.want || !strings.Contains(log, c.warning) {
 						w.Errorf("%s, %s, %d restarts: got %s, want 12%s; the log has %q", name, file, restarts, got, c.want, log)
+					}
+				})
+			}
+		}
+	}
+}
+
+// A newer copy of a long log, as cp --backup leaves it, looks like a rotation. Only a line that differs shows that it is none.
+func TestAFollowedFileThatRepeatsManyLines(t *testing.T) {
+	const many = "123456781234"
+	for name, c := range map[string]struct{ story, want string }{
+		"a newer copy":        {"write s.log " + many + "5", "5"},
+		"a copy, seen early":  {"write s.log 1234567812; wait; wait; write s.log 345", "5"},
+		"another log":         {"write s.log 1234567812; wait; wait; write s.log 7", "12345678127"},
+		"seen from its start": {"write s.log 1; wait; wait; write s.log 23456781234", many},
+	} {
+		for _, pattern := range []string{"", "*.log"} {
+			for _, restart := range []string{"wait", "start"} {
+				inWorld(t, func(w *world) {
+					w.config.File = filepath.Join(filepath.Dir(w.config.File), "s.log")
+					w.pattern = pattern
+					w.tell("write s.log " + many + "; start; wait; move s.log s.log.1; " + strings.Replace(c.story, "wait", restart, 1))
+					if got := numbersOf(w.records); got != many+c.want {
+						w.Errorf("%s, %q, %s: got %s, want %s", name, pattern, restart, got, many+c.want)
 					}
 				})
 			}

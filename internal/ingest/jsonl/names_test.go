@@ -32,17 +32,17 @@ func (w *world) play(story string) {
 					text += fmt.Sprintf("{\"n\":%c}\n", n)
 				}
 			}
-			must(w, os.WriteFile(path, append(old, strings.ReplaceAll(text, "$", "\n")...), 0o600))
+			must(w, w.disk.write(path, append(old, strings.ReplaceAll(text, "$", "\n")...)))
 			w.touch(path)
 		case "link":
 			_ = os.Remove(path)
 			must(w, os.Symlink(words[2], path))
 		case "move":
-			must(w, os.Rename(path, other))
+			must(w, w.disk.rename(path, other))
 		case "remove":
-			must(w, os.Remove(path))
+			must(w, w.disk.remove(path))
 		case "copy":
-			must(w, os.WriteFile(other, old, 0o600))
+			must(w, w.disk.write(other, old))
 			w.touch(other)
 		case "truncate":
 			must(w, os.Truncate(path, 0))
@@ -51,7 +51,7 @@ func (w *world) play(story string) {
 			if old = packed(old); strings.HasSuffix(other, ".xz") {
 				old = []byte("\xfd7zXZ\x00 and so on")
 			}
-			must(w, errors.Join(err, os.WriteFile(other, old, 0o600), os.Chtimes(other, time.Time{}, info.ModTime()), os.Remove(path)))
+			must(w, errors.Join(err, w.disk.write(other, old), os.Chtimes(other, time.Time{}, info.ModTime()), w.disk.remove(path)))
 		case "start":
 			w.restart()
 		case "once":

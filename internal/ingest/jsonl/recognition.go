@@ -136,7 +136,8 @@ func (r *recognition) original(owner *knownFile) *knownFile {
 		return nil
 	}
 	suspect := cmp.Or(namesake, r.newest(func(f *knownFile) bool { return f.Broken }))
-	if suspect == nil && (r.resumed && r.lead == owner.Lead || owner.Origin == "") {
+	wasTakenForOwner := r.resumed && r.lead == owner.Lead
+	if suspect == nil && (wasTakenForOwner || owner.Origin == "") {
 		suspect = owner
 	}
 	if suspect == nil || r.hasLeft(suspect) || r.standsBeside(suspect, owner) {
@@ -166,14 +167,22 @@ func (r *recognition) standsBeside(suspect, owner *knownFile) bool {
 	return owner.Origin == "" && filepath.Ext(r.in.path) != "" && r.anyBegins(matches(sameType), r.other)
 }
 
-// followsRotation reports whether a rotation shows a file to be new, although no line of it differs.
+// maxLinesByChance is how many lines a new log may repeat when it is first seen. With more, a line must differ to show that it is no copy.
+const maxLinesByChance = 8
+
+// followsRotation reports whether a rotation shows a file to be new, although no line of it differs. A newer copy that leaves a backup
+// of the older one looks like a rotation, but repeats all lines of the older one.
 func (r *recognition) followsRotation(owner *knownFile) bool {
 	shownBefore := r.newest(func(f *knownFile) bool { return r.mayBe(f) && f.Lead == r.lead && f.Inode.is(r.in.inode) }) != nil
 	switch {
-	case r.shorter():
-		return shownBefore || r.hasLeft(owner) || r.named && r.anyBegins(r.rotated, r.other)
-	case shownBefore && r.anyBegins(r.rotated, r.known):
+	case shownBefore && (r.shorter() || r.anyBegins(r.rotated, r.known)):
 		return true
+	case r.known.Lines > maxLinesByChance:
+		return false
+	case r.shorter():
+		return r.hasLeft(owner) || r.named && r.anyBegins(r.rotated, r.other)
+	case !r.in.Follow:
+		return false
 	}
 	return r.hasLeft(owner) && owner.End == r.end || r.wasRenamed(owner, r.known)
 }
@@ -183,7 +192,8 @@ func (r *recognition) hasLeft(f *knownFile) bool {
 	if !r.named || f.Left != r.in.path {
 		return r.wasRenamed(f, f.Mark)
 	}
-	movedBack := f.Inode == r.in.inode && !r.anyBegins(r.rotated, f.Mark)
+	lacksNoLine := r.other.Lines == 0 // the inode alone says little: a new file may get that of a removed one
+	movedBack := f.Inode == r.in.inode && lacksNoLine && !r.anyBegins(r.rotated, f.Mark)
 	return !movedBack
 }
 

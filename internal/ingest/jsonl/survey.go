@@ -30,7 +30,8 @@ func (b beginning) with(line uint32) beginning {
 // beginningOf returns the beginning that has up to n of the lines.
 func beginningOf(lines iter.Seq[string], n uint64) (b beginning) {
 	for line := range lines {
-		if b = b.with(sumOf(line)); b.Lines >= n {
+		b = b.with(sumOf(line))
+		if b.Lines >= n {
 			break
 		}
 	}
