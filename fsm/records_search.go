@@ -244,7 +244,8 @@ func (x *storeSearch) walkIDs() error {
 	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), beyond(appendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
 		x.full = bytes >= x.bounds.bytes
-		if x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked; x.more {
+		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked
+		if x.more {
 			return false
 		}
 		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
