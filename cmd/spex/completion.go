@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +47,12 @@ var flagWords = map[string][]cobra.Completion{
 	"log-format": {"text", "json"},
 	"timing":     {"lan", "wan", "test"},
 	"sort":       {"id", "updated", "created"},
+}
+
+// asksForCompletions reports whether a shell may have made this call. Other calls do without completions, which are half the work of
+// building the commands, and which cobra never frees.
+func asksForCompletions(args []string) bool {
+	return slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd)
 }
 
 // addCompletions lets shells complete the arguments and flags of a command and of its subcommands.

@@ -61,7 +61,11 @@ var otherWords = map[string]string{
 
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, a *cli.App, args []string) int {
-	return a.Execute(ctx, newRootCommand(a), args)
+	root := newRootCommand(a)
+	if asksForCompletions(args) {
+		addCompletions(a, root)
+	}
+	return a.Execute(ctx, root, args)
 }
 
 // newRootCommand builds the command tree for one run of a.
@@ -83,7 +87,6 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	root.DisableAutoGenTag = true
 
 	a.AddFlags(root)
-	addCompletions(a, root)
 	cli.SetHelp(root, offline,
 		cli.CommandGroup{Title: "Daily work", Names: "deviations instance spec watch log/check dev"},
 		cli.CommandGroup{Title: "Send steps", Names: "attach ingest outbox replay refused"},
