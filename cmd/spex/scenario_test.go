@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,7 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestMain(m *testing.M) {
 	long.DiskInMemory()
+	debug.SetGCPercent(400) // the heap is small, and each command leaves much garbage
 	// A probe of memberlist outlives Shutdown, which neither ends nor awaits it: it waits for a response until its interval is over.
 	// That is a second or more, and goleak waits for less. The goroutine that starts probes is still reported if it stays.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))

@@ -1,6 +1,7 @@
 package inproc
 
 import (
+	"runtime/debug"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -11,6 +12,7 @@ import (
 func TestMain(m *testing.M) {
 	long.AtOnce(5)
 	long.DiskInMemory()
+	debug.SetGCPercent(300) // each collection scans and shrinks the stacks of thousands of goroutines
 	goleak.VerifyTestMain(m,
 		// A library below the stores starts this goroutine in its init, once per process.
 		goleak.IgnoreTopFunction("github.com/golang/glog.(*fileSink).flushDaemon"),
