@@ -40,6 +40,7 @@ end $$`
 
 func TestAttachToHabitsOfSchemas(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	run := func(line string, wants ...string) string {
 		t.Helper()
@@ -114,6 +115,7 @@ func TestAttachToHabitsOfSchemas(t *testing.T) {
 // A table that stays in the mapping gives up only its old rows, even under a running ingest.
 func TestAttachTakesBackOldRowsThatAreNotRead(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	run := func(line string) string {
 		j := d.shell(line)

@@ -279,6 +279,7 @@ alter table refunds add foreign key (shop, no) references invoices not valid`)
 // A table that gives no rule does not read as checked, and its files raise no warning.
 func TestAttachWithoutRules(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.sql(`create table jobs (id int primary key, status text); insert into jobs values (1, 'done'), (2, 'new')`)
 	var j *shellJob
@@ -298,6 +299,7 @@ func TestAttachWithoutRules(t *testing.T) {
 // The expressions of the mapping work on the rows of other styles, too.
 func TestAttachOddTables(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.sql(`create schema "Shop"; set search_path = "Shop";
 create table "Charge" (id text primary key, status smallint, "amount due" float8, "value" float8);
@@ -373,6 +375,7 @@ func expectParts(t *testing.T, output string, parts ...string) {
 
 func TestAttachPartitionedTables(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.sql(`create table invoices (id int, day date, status int not null, total int not null, primary key (day, id)) partition by range (day);
 create table invoices_0 partition of invoices default;

@@ -23,6 +23,7 @@ import (
 // TestDrillAgents: agents run the nodes of a cluster, and cause the faults that a drill asks for.
 func TestDrillAgents(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s := newServers(t, 3, "--shards", "4")
 	jammed := filepath.Join(s.dir, "jammed")
 	mark := func(nd *node) string { return filepath.Join(s.dir, nd.name+".cut") }

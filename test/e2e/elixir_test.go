@@ -213,6 +213,7 @@ assert {1001, {:__initialisation__, :shut, _}} = {length(steps), List.last(steps
 
 func TestElixirHasEveryFunction(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s, e := startElixir(t)
 	for name, text := range map[string]string{
 		"door.yaml":   "{name: Elixir.Door, model: specification, history_limit: 2000, transitions: [[shut, open, wide], [shut, knock, shut]]}",
@@ -260,6 +261,7 @@ assert Spex.all_instances() == {:ok, []}
 
 func TestElixirReadsEarlierInstances(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s, e := startElixir(t)
 	door := filepath.Join(e.dir, "door.yaml")
 	if err := os.WriteFile(door, []byte("{name: Elixir.Door, model: specification, transitions: [[shut, open, wide]]}"), 0o600); err != nil {
@@ -320,6 +322,7 @@ true = steps |> List.last() |> elem(0) |> is_atom()
 // Spex, as docs/models.md describes. Then the instances take further steps.
 func TestMovingFromElixir(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s, e := startElixir(t)
 	put := func(name, text string) string {
 		t.Helper()
@@ -373,6 +376,7 @@ paid --[ship]-> away
 // TestElixirLeavesACutOffNode: writes and lists find the one node of three that serves them.
 func TestElixirLeavesACutOffNode(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s, e := startElixir(t)
 	s.spex("spec", "apply", "../../docs/examples/order.yaml")
 	_, e.url = startFronts(t, s.nodes[0].client, strings.TrimPrefix(e.url, "http://"), firstTwoCutOff())

@@ -193,6 +193,7 @@ func (l *diskLoad) end(t *testing.T, cl *client.Client) {
 // two of three disks, and the cluster refuses writes until there is room.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	for round := range roundsOr(t, 1) {
 		t.Run(fmt.Sprintf("round=%d", round), fullDisks)
 	}

@@ -117,6 +117,7 @@ func residentPeak(t *testing.T, nd *node) int {
 // limit, refuse nothing, and serve steps and reads meanwhile. They warn early here, to show that they measure.
 func TestServersLiveWithLittleMemory(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s := startServers(t, 3, "--memory-limit", fmt.Sprintf("%dMiB", *memoryLimit), "--memory-low", "90")
 	cl := s.dial()
 	applyText(t, s, pingPong)
@@ -138,9 +139,6 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 		t.Logf("%v; at most %v of %d MiB resident", l, peaks, *memoryLimit)
 	}
 	want := int64(*memoryTimes * float64(*memoryLimit<<20) / float64(*memoryMeta))
-	if testing.Short() {
-		want /= 3 // still twice the cache
-	}
 	waitUntil(t, "the instances", time.Duration(*memoryTimes*float64(5*time.Minute)), func() bool {
 		return l.held.Load() >= want || l.failed.Load() > 0
 	})

@@ -11,6 +11,7 @@ import (
 
 func TestPostgresChecksTheBacklogOfAGap(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.sql(`create table orders (id int primary key, status text); create table payments (id int primary key, order_id int, amount int);
 		create table refunds (id int primary key, payment_id int references payments, amount int);

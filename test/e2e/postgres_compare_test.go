@@ -27,6 +27,7 @@ func (d *database) followShop(flags string) *shellJob {
 
 func TestPostgresComparisonTouchesOnlyWhatDiffers(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := openPartitionedShop(t, "default")
 	d.sql(`create table orders_old partition of orders for values from (10) to (20);
 		insert into orders select unnest('{1,2,3,4,5,6,11}'::int[]), 'new'; insert into payments values (110, 11, 5)`)

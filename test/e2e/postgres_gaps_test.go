@@ -9,6 +9,7 @@ import (
 
 func TestPostgresRemembersItsTablesInSpex(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	const step = "{spec: order, id: e.after.id, state: e.after.status}"
 	d.setUpOrders(map[string]string{"one.yaml": step})

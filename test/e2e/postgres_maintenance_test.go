@@ -96,13 +96,11 @@ func openPartitionedShop(t *testing.T, identity string) *database {
 // TestPostgresMaintenance compares the findings with those of SQL. Odd seeds have old rows.
 func TestPostgresMaintenance(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	for i := range uint64(*maintenanceSeeds) {
 		seed := runSeed - 1 + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			if i > 0 {
-				skipIfShort(t)
-			}
 			s := &maintainedShop{random: rand.New(rand.NewPCG(seed, 1)), identity: []string{"default", "full"}[seed%2], bounds: map[string]int64{}}
 			s.database = openPartitionedShop(t, s.identity)
 			s.restart()

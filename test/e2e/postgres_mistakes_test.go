@@ -60,6 +60,7 @@ func (d *database) wantHistories(want string) {
 
 func TestPostgresBadRowsAreNotDeleted(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{
 		"typo.yaml": "{spec: order, id: e.after.ref, state: e.after.status.name}",
@@ -133,6 +134,7 @@ func TestPostgresAfterARestoreOfSpex(t *testing.T) {
 // An ingest that was away during the restore closes the gap too, and only once.
 func TestPostgresStartsAfterARestoreOfSpex(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{"orders.yaml": `{spec: order, id: e.after.id, state: e.after.status}`})
 	ingest := d.shell("spex ingest orders.yaml")

@@ -13,6 +13,7 @@ import (
 // A shop with char(n), citext and money is checked like any other, and a restart with keys waits for no writer.
 func TestPostgresOddTypesAndAForgottenTransaction(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	d := databaseBeside(t, startPostgres(t, "max_prepared_transactions=1"), startServers(t, 1))
 	d.sql(`create extension citext;
 create table orders (id citext primary key, status char(10) not null, total money not null);

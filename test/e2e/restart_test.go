@@ -31,6 +31,7 @@ const restartLimit = 10 * time.Second
 // measures its work until it is ready. TestReadyMeansCaughtUp of package inproc bounds how long it waits.
 func TestRestartWithManyInstances(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s := startServers(t, *restartNodes)
 	cl := s.dial()
 	if _, err := cl.ApplySpecification(context.Background(), &typesv1.Specification{Name: "many", InitialState: "left",

@@ -72,6 +72,7 @@ func startS3(t *testing.T, faults *s3Faults) (env []string) {
 // TestBackupsInS3 takes backups into a real S3 server, and restores one, over a bad network.
 func TestBackupsInS3(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	var faults s3Faults
 	env := startS3(t, &faults)
 	const target, instances = "s3://backups/of/spex", 8500

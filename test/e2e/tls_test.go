@@ -27,10 +27,8 @@ const adminTokensRead = 6 * time.Second
 // files alone. No promise may break, and no call may be refused.
 func TestRotateUnderADrill(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	lasts := 30 * time.Second
-	if testing.Short() {
-		lasts = 15 * time.Second
-	}
 	if text := os.Getenv(rotationFor); text != "" {
 		var err error
 		if lasts, err = time.ParseDuration(text); err != nil {

@@ -16,6 +16,7 @@ import (
 // types of the example against it, and runs it, by the commands of docs/api.md.
 func TestTypeScriptExample(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("NOT TESTED: npm is not installed")
 	}
