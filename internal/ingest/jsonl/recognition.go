@@ -34,6 +34,10 @@ const (
 		"if it is another log, give each event a time or an id"
 )
 
+// mayBeNewer says why equal lines count again, although they may be those of the same file.
+const mayBeNewer = "this file begins with all lines of the rotated one: it is taken for a new log, so the equal lines count again; " +
+	"if it is a newer copy, give each event a time or an id, or keep no backup beside it"
+
 // decide returns the file, and has the register know it. doubt is "" if its lines are certain to count as they should.
 func (r *recognition) decide() (file *knownFile, doubt string) {
 	r.findMarks()
@@ -100,9 +104,8 @@ func (r *recognition) compareWith(owner *knownFile) (file *knownFile, doubt stri
 		r.other = beginning{}
 	}
 	if !r.differs() {
-		mayBeNew := !r.in.forgotten && !r.in.Dated // a new log would not repeat the times of an old one
-		if mayBeNew && r.followsRotation(owner) {
-			return r.withLead(), ""
+		if isNew, doubt := r.followsRotation(owner); isNew {
+			return r.withLead(), doubt
 		}
 		return r.copyOf(owner)
 	}
@@ -120,7 +123,10 @@ func (r *recognition) compareWith(owner *knownFile) (file *knownFile, doubt stri
 func (r *recognition) isContinuedByAnother(owner *knownFile) bool {
 	isOwner := owner.Inode.is(r.in.inode) || r.resumed && isPacked.MatchString(r.in.path)
 	later := r.newest(func(f *knownFile) bool { return f.Mark == r.other && f.Shared == r.known.Lines })
-	return isOwner && later != nil
+	if !isOwner || later == nil {
+		return false
+	}
+	return !r.followsOneWith(r.other) // a successor of the later file may have the inode of the owner
 }
 
 // original returns the known file of which a file that differs may be an edited version, or nil if it is another file.
@@ -172,20 +178,25 @@ const maxLinesByChance = 8
 
 // followsRotation reports whether a rotation shows a file to be new, although no line of it differs. A newer copy that leaves a backup
 // of the older one looks like a rotation, but repeats all lines of the older one.
-func (r *recognition) followsRotation(owner *knownFile) bool {
+func (r *recognition) followsRotation(owner *knownFile) (isNew bool, doubt string) {
 	shownBefore := r.newest(func(f *knownFile) bool { return r.mayBe(f) && f.Lead == r.lead && f.Inode.is(r.in.inode) }) != nil
 	switch {
+	case r.in.forgotten, r.in.Dated: // a new log would not repeat the times of an old one
+		return false, ""
 	case shownBefore && (r.shorter() || r.anyBegins(r.rotated, r.known)):
-		return true
+		return true, ""
 	case r.known.Lines > maxLinesByChance:
-		return false
+		return false, ""
 	case r.shorter():
-		return r.hasLeft(owner) || r.named && r.anyBegins(r.rotated, r.other)
+		return r.hasLeft(owner) || r.followsOneWith(r.known), ""
 	case !r.in.Follow:
-		return false
+		return false, ""
 	}
-	return r.hasLeft(owner) && owner.End == r.end || r.wasRenamed(owner, r.known)
+	return r.hasLeft(owner) && owner.End == r.end || r.wasRenamed(owner, r.known), mayBeNewer
 }
+
+// followsOneWith reports whether this file has taken its name from a file with a beginning.
+func (r *recognition) followsOneWith(b beginning) bool { return r.named && r.anyBegins(r.rotated, b) }
 
 // hasLeft reports whether a rotation has taken from a known file the name that this one has.
 func (r *recognition) hasLeft(f *knownFile) bool {
@@ -253,7 +264,9 @@ func (r *recognition) copyOf(owner *knownFile) (file *knownFile, doubt string) {
 	}
 	isItself := file.Inode.is(r.in.inode) || file.Inode == 0 && file.Origin == r.in.path
 	isCovered := !file.Open || file.Mark == r.known
-	if isItself && isCovered && file.Left != r.in.path {
+	mayBeTruncated := !r.resumed && r.known.Lines <= maxLinesByChance && r.followsOneWith(r.known)
+	mayBeRotated := file.Left == r.in.path || mayBeTruncated
+	if isItself && isCovered && !mayBeRotated {
 		return file, ""
 	}
 	return file, mayBeCopied
