@@ -27,6 +27,7 @@ func TestCounts(t *testing.T) {
 		return chromedp.WaitVisible(fmt.Sprintf(`//tbody[count(tr) = %d]`, n))
 	}
 	do("the graph", chromedp.Navigate(n.console+"#/specifications/order"), chromedp.WaitVisible(`.tally[aria-label="2 instances in cart"]`),
+		chromedp.WaitVisible(`.canvas svg[style*="width"]`), // the graph moves when it gets its size, just before it is first painted
 		chromedp.Click(`.tally[aria-label="3 instances in paid"]`))
 	do("its instances", chromedp.WaitVisible(filter("paid", 3)+"[@aria-current]"), rows(3), chromedp.WaitVisible(`//code[contains(., "--spec order --state paid")]`))
 	do("another state", chromedp.Click(filter("cart", 2)), rows(2))
