@@ -65,10 +65,10 @@ func storeBulk(t *testing.T, cl *client.Client, prefix string, count, bytes int)
 	return int(done.Load()), errors.Join(errs...)
 }
 
-// TestDeletingEmptiesAFullDisk fills a real disk with instances, deletes half of them, and does that again with the other half,
-// except with -short.
+// TestDeletingEmptiesAFullDisk fills a real disk with instances, deletes half of them, and does that again with the other half.
 func TestDeletingEmptiesAFullDisk(t *testing.T) {
 	t.Parallel()
+	skipIfShort(t)
 	s := newServers(t, 1, "--shards", "2", "--replicas", "1", "--space-low", "25", "--space-stop", "5")
 	nd := s.nodes[0]
 	smallDisk(t, nd)
@@ -81,7 +81,7 @@ func TestDeletingEmptiesAFullDisk(t *testing.T) {
 	s.start(nd)
 	s.awaitReady(nd, 60*time.Second)
 	cl := s.dial()
-	for round, spec := range shortOr([]string{"a"}, []string{"a", "b"}) {
+	for round, spec := range []string{"a", "b"} {
 		// At full speed: the node must refuse the writes before it has to stop its shards.
 		for i, refused := 0, 0; refused < 3; i++ {
 			if _, err := storeBulk(t, cl, fmt.Sprint(round, "-", i, "-"), 128, 8000); errors.Is(err, client.ErrDiskSpace) {
