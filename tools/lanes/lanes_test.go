@@ -1,4 +1,4 @@
-// Package lanes tests .ci/run and .ci/full with steps of its own.
+// Package lanes tests the scripts of the gate: .ci/run and .ci/full with steps of its own, and .ci/link.
 package lanes
 
 import (
