@@ -11,7 +11,7 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 11
+const Newest = 12
 
 // Released is the level of the newest release.
 const Released = 11
@@ -211,6 +211,18 @@ const (
 	Links = 11
 	// ExpiredOrigin: a forbidden step has consequences again once its acceptance has ended.
 	ExpiredOrigin = 11
+)
+
+// Level 12 is not released.
+const (
+	// Possible: an instance keeps its possible deviations by name, and a shard counts and reports each.
+	Possible = 12
+	// ExactTimes: a specification can say that its event times prove the order of close steps.
+	ExactTimes = 12
+	// SourcesApart: a source is another process than any program, and than any other source.
+	SourcesApart = 12
+	// Resynced: an instance knows of a resync after that step has left the history.
+	Resynced = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -609,7 +609,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -2924,12 +2924,15 @@ type Instance struct {
 	Links []string `protobuf:"bytes,620,rep,name=links,proto3" json:"links,omitempty"`
 	// The instance has had more links than these.
 	MoreLinks bool `protobuf:"varint,621,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
-	// The instance is not checked: it deviates by the event times, but only by steps within the clock tolerance that arrived in a
-	// correct order.
+	// The instance is not checked: it deviates by its event times, but these prove no order.
 	OrderUnknown bool `protobuf:"varint,700,opt,name=order_unknown,json=orderUnknown,proto3" json:"order_unknown,omitempty"`
 	// The instance is not fully checked: a step is missing, or came too late to take its place.
-	LacksStep     bool           `protobuf:"varint,1100,opt,name=lacks_step,json=lacksStep,proto3" json:"lacks_step,omitempty"`
-	MissingSteps  []*MissingStep `protobuf:"bytes,1101,rep,name=missing_steps,json=missingSteps,proto3" json:"missing_steps,omitempty"`
+	LacksStep    bool           `protobuf:"varint,1100,opt,name=lacks_step,json=lacksStep,proto3" json:"lacks_step,omitempty"`
+	MissingSteps []*MissingStep `protobuf:"bytes,1101,rep,name=missing_steps,json=missingSteps,proto3" json:"missing_steps,omitempty"`
+	// Up to 16, in the order in which the instance got them.
+	PossibleDeviations []*v1.PossibleDeviation `protobuf:"bytes,1300,rep,name=possible_deviations,json=possibleDeviations,proto3" json:"possible_deviations,omitempty"`
+	// Whether the instance was checked. Unset from a server before v0.7.0.
+	NotChecked    *NotChecked `protobuf:"bytes,1301,opt,name=not_checked,json=notChecked,proto3" json:"not_checked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3202,6 +3205,130 @@ func (x *Instance) GetMissingSteps() []*MissingStep {
 	return nil
 }
 
+func (x *Instance) GetPossibleDeviations() []*v1.PossibleDeviation {
+	if x != nil {
+		return x.PossibleDeviations
+	}
+	return nil
+}
+
+func (x *Instance) GetNotChecked() *NotChecked {
+	if x != nil {
+		return x.NotChecked
+	}
+	return nil
+}
+
+// NotChecked has every reason for which an instance is not fully checked. Without a reason, all its steps are checked.
+type NotChecked struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reasons       []*Doubt               `protobuf:"bytes,1,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NotChecked) Reset() {
+	*x = NotChecked{}
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NotChecked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NotChecked) ProtoMessage() {}
+
+func (x *NotChecked) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NotChecked.ProtoReflect.Descriptor instead.
+func (*NotChecked) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *NotChecked) GetReasons() []*Doubt {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+// Doubt is one reason for which an instance is not fully checked.
+type Doubt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "possible_deviation", "order_unknown", "lacks_step", "rule_unchecked", "impossible_time", "gap", "held", "lost" or "pending".
+	// There may be more.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The reason in a few words, for a table: "lacks a step".
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// The reason in a sentence or more.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Doubt) Reset() {
+	*x = Doubt{}
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Doubt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Doubt) ProtoMessage() {}
+
+func (x *Doubt) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Doubt.ProtoReflect.Descriptor instead.
+func (*Doubt) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Doubt) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Doubt) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *Doubt) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Expectation is a deadline of a rule whose step has not come.
 type Expectation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3218,7 +3345,7 @@ type Expectation struct {
 
 func (x *Expectation) Reset() {
 	*x = Expectation{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3357,7 @@ func (x *Expectation) String() string {
 func (*Expectation) ProtoMessage() {}
 
 func (x *Expectation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3370,7 @@ func (x *Expectation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
 func (*Expectation) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Expectation) GetRule() string {
@@ -3325,14 +3452,16 @@ type Step struct {
 	// The link to the trace, in a history, if the cluster has the setting trace_url.
 	TraceUrl string `protobuf:"bytes,1003,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
 	// In a history: set for the last step of a transaction, if the steps encode rows as those of spex attach do.
-	Fold          *Fold `protobuf:"bytes,1200,opt,name=fold,proto3" json:"fold,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Fold *Fold `protobuf:"bytes,1200,opt,name=fold,proto3" json:"fold,omitempty"`
+	// The possible deviations of the instance that name this step.
+	PossibleDeviations []*v1.PossibleDeviation `protobuf:"bytes,1300,rep,name=possible_deviations,json=possibleDeviations,proto3" json:"possible_deviations,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3473,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3486,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -3542,6 +3671,13 @@ func (x *Step) GetFold() *Fold {
 	return nil
 }
 
+func (x *Step) GetPossibleDeviations() []*v1.PossibleDeviation {
+	if x != nil {
+		return x.PossibleDeviations
+	}
+	return nil
+}
+
 // Fold has the steps of one transaction as one entry for people. It is not stored.
 type Fold struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3559,7 +3695,7 @@ type Fold struct {
 
 func (x *Fold) Reset() {
 	*x = Fold{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3707,7 @@ func (x *Fold) String() string {
 func (*Fold) ProtoMessage() {}
 
 func (x *Fold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3720,7 @@ func (x *Fold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fold.ProtoReflect.Descriptor instead.
 func (*Fold) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Fold) GetSeqs() []uint64 {
@@ -3629,7 +3765,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3777,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3790,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -3701,7 +3837,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3849,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3862,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -3795,7 +3931,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +3943,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +3956,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -3905,7 +4041,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3917,7 +4053,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3930,7 +4066,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -4020,7 +4156,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4168,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4181,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -4083,7 +4219,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4231,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4244,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -4181,7 +4317,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4329,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4342,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -4250,7 +4386,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4398,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4411,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -4324,7 +4460,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4336,7 +4472,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4349,7 +4485,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -4422,7 +4558,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4570,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4583,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -4517,7 +4653,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4665,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4678,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -4601,7 +4737,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4749,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4762,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -4781,7 +4917,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4929,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4942,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -4841,7 +4977,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +4989,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +5002,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -4898,7 +5034,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4910,7 +5046,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4923,7 +5059,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -4980,7 +5116,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5128,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5141,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -5079,7 +5215,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5227,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5240,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -5152,7 +5288,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5300,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5313,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -5203,7 +5339,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5215,7 +5351,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5228,7 +5364,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -5247,7 +5383,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5259,7 +5395,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5272,7 +5408,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -5304,7 +5440,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5452,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5465,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -5413,7 +5549,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5425,7 +5561,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5438,7 +5574,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -5469,7 +5605,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5481,7 +5617,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5494,7 +5630,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -5547,7 +5683,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5695,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5708,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -5637,7 +5773,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5785,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5798,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -5718,7 +5854,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5730,7 +5866,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5743,7 +5879,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -5773,7 +5909,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5785,7 +5921,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5798,7 +5934,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -5839,7 +5975,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +5987,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +6000,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -5923,7 +6059,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5935,7 +6071,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5948,7 +6084,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -5988,7 +6124,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6000,7 +6136,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6013,7 +6149,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -6062,7 +6198,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6074,7 +6210,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6087,7 +6223,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -6126,7 +6262,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6138,7 +6274,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6151,7 +6287,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -6192,7 +6328,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6340,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6353,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -6244,7 +6380,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6392,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6405,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -6338,7 +6474,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6350,7 +6486,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6363,7 +6499,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -6543,7 +6679,7 @@ type Settling struct {
 
 func (x *Settling) Reset() {
 	*x = Settling{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6691,7 @@ func (x *Settling) String() string {
 func (*Settling) ProtoMessage() {}
 
 func (x *Settling) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6704,7 @@ func (x *Settling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settling.ProtoReflect.Descriptor instead.
 func (*Settling) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Settling) GetAwaitThrough() *timestamppb.Timestamp {
@@ -6603,7 +6739,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6615,7 +6751,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6628,7 +6764,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -6685,7 +6821,7 @@ type Periods struct {
 
 func (x *Periods) Reset() {
 	*x = Periods{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6833,7 @@ func (x *Periods) String() string {
 func (*Periods) ProtoMessage() {}
 
 func (x *Periods) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6846,7 @@ func (x *Periods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Periods.ProtoReflect.Descriptor instead.
 func (*Periods) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Periods) GetStart() *timestamppb.Timestamp {
@@ -6762,7 +6898,7 @@ type Triage struct {
 
 func (x *Triage) Reset() {
 	*x = Triage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6774,7 +6910,7 @@ func (x *Triage) String() string {
 func (*Triage) ProtoMessage() {}
 
 func (x *Triage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6787,7 +6923,7 @@ func (x *Triage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Triage.ProtoReflect.Descriptor instead.
 func (*Triage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Triage) GetState() string {
@@ -6906,7 +7042,7 @@ type Checked struct {
 
 func (x *Checked) Reset() {
 	*x = Checked{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6918,7 +7054,7 @@ func (x *Checked) String() string {
 func (*Checked) ProtoMessage() {}
 
 func (x *Checked) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6931,7 +7067,7 @@ func (x *Checked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checked.ProtoReflect.Descriptor instead.
 func (*Checked) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Checked) GetSpec() string {
@@ -7067,14 +7203,16 @@ type BlindSpot struct {
 	Occurrences []*Occurrence          `protobuf:"bytes,58,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
 	LastTime    *timestamppb.Timestamp `protobuf:"bytes,59,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	// For "rule_unchecked", "impossible_time", "order_unknown", "lacks_step" and "restored": how many instances are still in doubt.
-	Instances     uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
+	Instances uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
+	// Set if the line is one possible deviation. Its kind is then "order_unknown" or "lacks_step", and it counts instances.
+	Possible      *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlindSpot) Reset() {
 	*x = BlindSpot{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7224,7 @@ func (x *BlindSpot) String() string {
 func (*BlindSpot) ProtoMessage() {}
 
 func (x *BlindSpot) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7237,7 @@ func (x *BlindSpot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
 func (*BlindSpot) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BlindSpot) GetKind() string {
@@ -7263,6 +7401,13 @@ func (x *BlindSpot) GetInstances() uint64 {
 	return 0
 }
 
+func (x *BlindSpot) GetPossible() *v1.PossibleDeviation {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
 // Account says what became of the records and requests that one reporter has sent for a specification, from feature level 10 on.
 // A record with several steps counts once for each. judged, ignored and unchecked add up to received.
 type Account struct {
@@ -7286,7 +7431,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7443,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7456,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Account) GetSpec() string {
@@ -7396,13 +7541,15 @@ type DeviationSummary struct {
 	Failing uint32 `protobuf:"varint,8,opt,name=failing,proto3" json:"failing,omitempty"`
 	// No step was checked, or the specification or the namespace is unknown.
 	NothingChecked bool `protobuf:"varint,9,opt,name=nothing_checked,json=nothingChecked,proto3" json:"nothing_checked,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// How many possible deviations are open or back. They stand among the blind spots.
+	Possible      uint32 `protobuf:"varint,1300,opt,name=possible,proto3" json:"possible,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeviationSummary) Reset() {
 	*x = DeviationSummary{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7414,7 +7561,7 @@ func (x *DeviationSummary) String() string {
 func (*DeviationSummary) ProtoMessage() {}
 
 func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7427,7 +7574,7 @@ func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
 func (*DeviationSummary) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeviationSummary) GetHeadline() string {
@@ -7491,6 +7638,13 @@ func (x *DeviationSummary) GetNothingChecked() bool {
 		return x.NothingChecked
 	}
 	return false
+}
+
+func (x *DeviationSummary) GetPossible() uint32 {
+	if x != nil {
+		return x.Possible
+	}
+	return 0
 }
 
 // DeviationInfo is one way in which a system differs from its specification. In
@@ -7592,7 +7746,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +7758,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +7771,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -7956,7 +8110,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7968,7 +8122,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7981,7 +8135,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -8037,7 +8191,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8049,7 +8203,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8062,7 +8216,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -8142,7 +8296,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8154,7 +8308,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8167,7 +8321,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -8218,7 +8372,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8230,7 +8384,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8243,7 +8397,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8327,7 +8481,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8339,7 +8493,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8352,7 +8506,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8409,7 +8563,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8421,7 +8575,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8434,7 +8588,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8476,7 +8630,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8488,7 +8642,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8501,7 +8655,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8573,7 +8727,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8585,7 +8739,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8598,7 +8752,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8700,7 +8854,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8712,7 +8866,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8725,7 +8879,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8768,7 +8922,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8780,7 +8934,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8793,7 +8947,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8826,7 +8980,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8838,7 +8992,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8851,7 +9005,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -8907,7 +9061,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8919,7 +9073,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8932,7 +9086,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -8996,7 +9150,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9008,7 +9162,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9021,7 +9175,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GraphState) GetName() string {
@@ -9095,7 +9249,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9107,7 +9261,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9120,7 +9274,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -9191,7 +9345,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9203,7 +9357,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9216,7 +9370,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -9259,7 +9413,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9271,7 +9425,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9284,7 +9438,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9387,7 +9541,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9399,7 +9553,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9412,7 +9566,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9533,7 +9687,7 @@ type DeviationFacets struct {
 
 func (x *DeviationFacets) Reset() {
 	*x = DeviationFacets{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9545,7 +9699,7 @@ func (x *DeviationFacets) String() string {
 func (*DeviationFacets) ProtoMessage() {}
 
 func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9558,7 +9712,7 @@ func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationFacets.ProtoReflect.Descriptor instead.
 func (*DeviationFacets) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DeviationFacets) GetStates() map[string]uint32 {
@@ -9593,7 +9747,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9605,7 +9759,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9618,7 +9772,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9675,7 +9829,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9687,7 +9841,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9700,7 +9854,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9740,7 +9894,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9752,7 +9906,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9765,7 +9919,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9820,7 +9974,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9832,7 +9986,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9845,7 +9999,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -9895,7 +10049,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9907,7 +10061,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9920,7 +10074,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -10089,7 +10243,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10101,7 +10255,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10114,7 +10268,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -10223,7 +10377,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10235,7 +10389,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10248,7 +10402,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10350,7 +10504,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10362,7 +10516,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10375,7 +10529,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10493,7 +10647,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10505,7 +10659,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10518,7 +10672,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10566,7 +10720,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10578,7 +10732,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10591,7 +10745,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10630,7 +10784,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10642,7 +10796,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10655,7 +10809,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 type GetVersionResponse struct {
@@ -10680,7 +10834,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10692,7 +10846,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10705,7 +10859,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10798,7 +10952,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10810,7 +10964,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10823,7 +10977,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -10883,7 +11037,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11049,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11062,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 type GetSettingsResponse struct {
@@ -10922,7 +11076,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10934,7 +11088,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10947,7 +11101,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -10981,7 +11135,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10993,7 +11147,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11006,7 +11160,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -11071,7 +11225,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11083,7 +11237,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11096,7 +11250,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -11140,7 +11294,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11152,7 +11306,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11165,7 +11319,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -11231,7 +11385,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11243,7 +11397,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11256,7 +11410,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11295,7 +11449,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11307,7 +11461,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11320,7 +11474,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 type GetPlanResponse struct {
@@ -11347,7 +11501,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11359,7 +11513,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11372,7 +11526,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11442,7 +11596,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11454,7 +11608,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11467,7 +11621,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11497,7 +11651,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11509,7 +11663,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11522,7 +11676,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11566,7 +11720,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11578,7 +11732,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11591,7 +11745,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11626,7 +11780,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11638,7 +11792,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11651,7 +11805,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11680,7 +11834,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11692,7 +11846,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11705,7 +11859,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11733,7 +11887,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11745,7 +11899,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11758,7 +11912,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11783,7 +11937,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11795,7 +11949,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11808,7 +11962,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 type FinishUpgradeResponse struct {
@@ -11822,7 +11976,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11834,7 +11988,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11847,7 +12001,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -11874,7 +12028,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11886,7 +12040,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11899,7 +12053,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -11918,7 +12072,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11930,7 +12084,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11943,7 +12097,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -11968,7 +12122,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11980,7 +12134,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11993,7 +12147,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -12252,8 +12406,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd4\n" +
-	"\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xdf\v\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -12294,16 +12447,28 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\rorder_unknown\x18\xbc\x05 \x01(\bR\forderUnknown\x12\x1e\n" +
 	"\n" +
 	"lacks_step\x18\xcc\b \x01(\bR\tlacksStep\x12:\n" +
-	"\rmissing_steps\x18\xcd\b \x03(\v2\x14.spex.v1.MissingStepR\fmissingSteps\x1a7\n" +
+	"\rmissing_steps\x18\xcd\b \x03(\v2\x14.spex.v1.MissingStepR\fmissingSteps\x12R\n" +
+	"\x13possible_deviations\x18\x94\n" +
+	" \x03(\v2 .spex.types.v1.PossibleDeviationR\x12possibleDeviations\x125\n" +
+	"\vnot_checked\x18\x95\n" +
+	" \x01(\v2\x13.spex.v1.NotCheckedR\n" +
+	"notChecked\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
+	"\n" +
+	"NotChecked\x12(\n" +
+	"\areasons\x18\x01 \x03(\v2\x0e.spex.v1.DoubtR\areasons\"E\n" +
+	"\x05Doubt\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\x97\x01\n" +
 	"\vExpectation\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xc3\b\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\x97\t\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -12333,7 +12498,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\btrace_id\x18\xe9\a \x01(\tR\atraceId\x12=\n" +
 	"\vtransaction\x18\xea\a \x01(\v2\x1a.spex.types.v1.TransactionR\vtransaction\x12\x1c\n" +
 	"\ttrace_url\x18\xeb\a \x01(\tR\btraceUrl\x12\"\n" +
-	"\x04fold\x18\xb0\t \x01(\v2\r.spex.v1.FoldR\x04fold\x1a7\n" +
+	"\x04fold\x18\xb0\t \x01(\v2\r.spex.v1.FoldR\x04fold\x12R\n" +
+	"\x13possible_deviations\x18\x94\n" +
+	" \x03(\v2 .spex.types.v1.PossibleDeviationR\x12possibleDeviations\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"q\n" +
@@ -12657,7 +12824,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
-	"\v_beginnings\"\xa6\x05\n" +
+	"\v_beginnings\"\xe5\x05\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -12682,7 +12849,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06reason\x189 \x01(\tR\x06reason\x125\n" +
 	"\voccurrences\x18: \x03(\v2\x13.spex.v1.OccurrenceR\voccurrences\x127\n" +
 	"\tlast_time\x18; \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x1c\n" +
-	"\tinstances\x18< \x01(\x04R\tinstances\"\xcf\x04\n" +
+	"\tinstances\x18< \x01(\x04R\tinstances\x12=\n" +
+	"\bpossible\x18\x94\n" +
+	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\"\xcf\x04\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x1a\n" +
@@ -12702,7 +12871,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a<\n" +
 	"\x0eCameAgainEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x80\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x9d\x02\n" +
 	"\x10DeviationSummary\x12\x1a\n" +
 	"\bheadline\x18\x01 \x01(\tR\bheadline\x12\x12\n" +
 	"\x04back\x18\x02 \x01(\rR\x04back\x12\x12\n" +
@@ -12712,7 +12881,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\x8e\x0f\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\x12\x1b\n" +
+	"\bpossible\x18\x94\n" +
+	" \x01(\rR\bpossible\"\x8e\x0f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -13241,7 +13412,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 132)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -13275,478 +13446,486 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*SlotRange)(nil),                    // 29: spex.v1.SlotRange
 	(*GetInstanceRequest)(nil),           // 30: spex.v1.GetInstanceRequest
 	(*Instance)(nil),                     // 31: spex.v1.Instance
-	(*Expectation)(nil),                  // 32: spex.v1.Expectation
-	(*Step)(nil),                         // 33: spex.v1.Step
-	(*Fold)(nil),                         // 34: spex.v1.Fold
-	(*GetInstanceResponse)(nil),          // 35: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 36: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 37: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 38: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 39: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 40: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 41: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 42: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 43: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 44: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 45: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 46: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 47: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 48: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 49: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 50: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 51: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 52: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 53: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 54: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 55: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 56: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 57: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 58: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 59: spex.v1.Activity
-	(*Frequency)(nil),                    // 60: spex.v1.Frequency
-	(*Coverage)(nil),                     // 61: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 62: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 63: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 64: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 65: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 66: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 67: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 68: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 69: spex.v1.ListDeviationsRequest
-	(*Settling)(nil),                     // 70: spex.v1.Settling
-	(*Occurrence)(nil),                   // 71: spex.v1.Occurrence
-	(*Periods)(nil),                      // 72: spex.v1.Periods
-	(*Triage)(nil),                       // 73: spex.v1.Triage
-	(*Checked)(nil),                      // 74: spex.v1.Checked
-	(*BlindSpot)(nil),                    // 75: spex.v1.BlindSpot
-	(*Account)(nil),                      // 76: spex.v1.Account
-	(*DeviationSummary)(nil),             // 77: spex.v1.DeviationSummary
-	(*DeviationInfo)(nil),                // 78: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 79: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 80: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 81: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 82: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 83: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 84: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 85: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 86: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 87: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 88: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 89: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 90: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 91: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 92: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 93: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 94: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 95: spex.v1.ListDeviationsResponse
-	(*DeviationFacets)(nil),              // 96: spex.v1.DeviationFacets
-	(*RuleInfo)(nil),                     // 97: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 98: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 99: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 100: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 101: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 102: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 103: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 104: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 105: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 106: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 107: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 108: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 109: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 110: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 111: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 112: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 113: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 114: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 115: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 116: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 117: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 118: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 119: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 120: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 121: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 122: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 123: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 124: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 125: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 126: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 127: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 128: spex.v1.NotificationTest
-	nil,                                  // 129: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 130: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 131: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 132: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 133: spex.v1.HeldStep.DataEntry
-	nil,                                  // 134: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 135: spex.v1.Instance.MetaEntry
-	nil,                                  // 136: spex.v1.Step.DataEntry
-	nil,                                  // 137: spex.v1.Checked.OverdueEntry
-	nil,                                  // 138: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 139: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 140: spex.v1.Account.CameAgainEntry
-	nil,                                  // 141: spex.v1.DeviationFacets.StatesEntry
-	(*timestamppb.Timestamp)(nil),        // 142: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 143: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 144: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 145: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 146: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 147: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 148: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 149: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 150: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 151: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 152: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 153: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 154: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 155: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 156: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 157: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 158: spex.types.v1.ErrorDetail
-	(*v1.Revision)(nil),                  // 159: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 160: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 161: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 162: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 163: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 164: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 165: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 166: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 167: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 168: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 169: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 170: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 171: spex.types.v1.Notifications
+	(*NotChecked)(nil),                   // 32: spex.v1.NotChecked
+	(*Doubt)(nil),                        // 33: spex.v1.Doubt
+	(*Expectation)(nil),                  // 34: spex.v1.Expectation
+	(*Step)(nil),                         // 35: spex.v1.Step
+	(*Fold)(nil),                         // 36: spex.v1.Fold
+	(*GetInstanceResponse)(nil),          // 37: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 38: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 39: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 40: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 41: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 42: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 43: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 44: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 45: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 46: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 47: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 48: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 49: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 50: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 51: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 52: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 53: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 54: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 55: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 56: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 57: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 58: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 59: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 60: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 61: spex.v1.Activity
+	(*Frequency)(nil),                    // 62: spex.v1.Frequency
+	(*Coverage)(nil),                     // 63: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 64: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 65: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 66: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 67: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 68: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 69: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 70: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 71: spex.v1.ListDeviationsRequest
+	(*Settling)(nil),                     // 72: spex.v1.Settling
+	(*Occurrence)(nil),                   // 73: spex.v1.Occurrence
+	(*Periods)(nil),                      // 74: spex.v1.Periods
+	(*Triage)(nil),                       // 75: spex.v1.Triage
+	(*Checked)(nil),                      // 76: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 77: spex.v1.BlindSpot
+	(*Account)(nil),                      // 78: spex.v1.Account
+	(*DeviationSummary)(nil),             // 79: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 80: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 81: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 82: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 83: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 84: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 85: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 86: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 87: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 88: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 89: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 90: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 91: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 92: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 93: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 94: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 95: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 96: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 97: spex.v1.ListDeviationsResponse
+	(*DeviationFacets)(nil),              // 98: spex.v1.DeviationFacets
+	(*RuleInfo)(nil),                     // 99: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 100: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 101: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 102: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 103: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 104: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 105: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 106: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 107: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 108: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 109: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 110: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 111: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 112: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 113: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 114: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 115: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 116: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 117: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 118: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 119: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 120: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 121: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 122: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 123: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 124: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 125: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 126: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 127: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 128: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 129: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 130: spex.v1.NotificationTest
+	nil,                                  // 131: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 132: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 133: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 134: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 135: spex.v1.HeldStep.DataEntry
+	nil,                                  // 136: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 137: spex.v1.Instance.MetaEntry
+	nil,                                  // 138: spex.v1.Step.DataEntry
+	nil,                                  // 139: spex.v1.Checked.OverdueEntry
+	nil,                                  // 140: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 141: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 142: spex.v1.Account.CameAgainEntry
+	nil,                                  // 143: spex.v1.DeviationFacets.StatesEntry
+	(*timestamppb.Timestamp)(nil),        // 144: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 145: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 146: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 147: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 148: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 149: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 150: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 151: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 152: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 153: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 154: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 155: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 156: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 157: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 158: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 159: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 160: spex.types.v1.ErrorDetail
+	(*v1.PossibleDeviation)(nil),         // 161: spex.types.v1.PossibleDeviation
+	(*v1.Revision)(nil),                  // 162: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 163: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 164: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 165: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 166: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 167: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 168: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 169: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 170: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 171: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 172: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 173: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 174: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	129, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	142, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	143, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	130, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	142, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	131, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	142, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	144, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	132, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	145, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	146, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	147, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	143, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	148, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	142, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	142, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	142, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	133, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	143, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	142, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	142, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	142, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	149, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	150, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	151, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	152, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	134, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	33,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	131, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	144, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	145, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	132, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	144, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	133, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	144, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	146, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	134, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	147, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	148, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	149, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	145, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	150, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	144, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	144, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	144, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	135, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	145, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	144, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	144, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	144, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	151, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	152, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	153, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	154, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	136, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	35,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	153, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	154, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	155, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	156, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	157, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	155, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	156, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	157, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	158, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	159, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	142, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	144, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	158, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	160, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
 	11,  // 43: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
 	17,  // 44: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	41,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	43,  // 45: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
 	24,  // 46: spex.v1.Call.flush:type_name -> spex.v1.FlushStepsRequest
 	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	158, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	160, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	42,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	44,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
 	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	135, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	142, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	142, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	142, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	152, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	142, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	142, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	32,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	144, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	142, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	137, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	144, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	144, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	144, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	154, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	144, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	144, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	34,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	146, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	144, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	142, // 67: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	142, // 68: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	142, // 69: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	150, // 70: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	151, // 71: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	152, // 72: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	153, // 73: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	136, // 74: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	154, // 75: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	156, // 76: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	159, // 77: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	143, // 78: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	148, // 79: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	34,  // 80: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	31,  // 81: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 82: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 83: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 84: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 85: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	31,  // 86: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	33,  // 87: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 88: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 89: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 90: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 91: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 92: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	158, // 93: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	31,  // 94: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	39,  // 95: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 96: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	142, // 97: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	39,  // 98: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	160, // 99: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	161, // 100: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	162, // 101: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	162, // 102: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	162, // 103: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	162, // 104: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 105: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	142, // 106: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	55,  // 107: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	161, // 108: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	50,  // 109: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	160, // 110: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	55,  // 111: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	39,  // 112: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	55,  // 113: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	162, // 114: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	59,  // 115: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	61,  // 116: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	39,  // 117: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	142, // 118: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	142, // 119: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	60,  // 120: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	60,  // 121: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	142, // 122: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	162, // 123: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	162, // 124: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 125: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	63,  // 126: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 127: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	55,  // 128: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	162, // 129: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	63,  // 130: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	55,  // 131: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	162, // 132: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	55,  // 133: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 134: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	162, // 135: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 136: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	142, // 137: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	142, // 138: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	72,  // 139: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	70,  // 140: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	142, // 141: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	142, // 142: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	142, // 143: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	142, // 144: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	163, // 145: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	142, // 146: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	142, // 147: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	142, // 148: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	142, // 149: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	137, // 150: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	142, // 151: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	71,  // 152: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	142, // 153: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	73,  // 154: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	71,  // 155: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	142, // 156: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	138, // 157: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	139, // 158: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	140, // 159: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	162, // 160: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	150, // 161: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	142, // 162: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	142, // 163: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	164, // 164: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	79,  // 165: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	152, // 166: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	71,  // 167: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	59,  // 168: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	142, // 169: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	142, // 170: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	165, // 171: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	142, // 172: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	73,  // 173: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	149, // 174: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	142, // 175: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	142, // 176: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	142, // 177: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	162, // 178: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	142, // 179: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	55,  // 180: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	81,  // 181: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	81,  // 182: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	162, // 183: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	55,  // 184: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	162, // 185: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	166, // 186: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	142, // 187: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	142, // 188: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	142, // 189: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	162, // 190: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	55,  // 191: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	86,  // 192: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	88,  // 193: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	89,  // 194: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	162, // 195: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	142, // 196: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	142, // 197: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 198: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	162, // 199: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 200: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	93,  // 201: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	91,  // 202: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	92,  // 203: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	78,  // 204: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	39,  // 205: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	99,  // 206: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	97,  // 207: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	78,  // 208: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	77,  // 209: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	74,  // 210: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	75,  // 211: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	72,  // 212: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	75,  // 213: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	76,  // 214: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	96,  // 215: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	141, // 216: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	167, // 217: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	168, // 218: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	98,  // 219: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	142, // 220: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	154, // 221: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	142, // 222: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	163, // 223: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	169, // 224: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	170, // 225: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 226: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	171, // 227: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	102, // 228: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	101, // 229: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	103, // 230: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	103, // 231: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	142, // 232: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	105, // 233: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	106, // 234: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	142, // 235: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	163, // 236: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	163, // 237: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	109, // 238: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	109, // 239: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	163, // 240: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	163, // 241: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	109, // 242: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 243: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	163, // 244: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	114, // 245: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	114, // 246: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	114, // 247: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	115, // 248: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	106, // 249: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 250: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	163, // 251: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	128, // 252: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 253: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 254: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 255: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 256: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 257: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	36,  // 258: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	38,  // 259: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	41,  // 260: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 261: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	43,  // 262: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 263: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 264: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	45,  // 265: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	47,  // 266: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	49,  // 267: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	52,  // 268: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	54,  // 269: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	57,  // 270: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	62,  // 271: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	65,  // 272: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	67,  // 273: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	69,  // 274: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	80,  // 275: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	83,  // 276: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	85,  // 277: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	90,  // 278: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	100, // 279: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	107, // 280: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	110, // 281: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	112, // 282: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	116, // 283: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	118, // 284: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	120, // 285: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	122, // 286: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	124, // 287: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	126, // 288: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 289: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 290: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 291: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 292: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	35,  // 293: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	37,  // 294: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	40,  // 295: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	42,  // 296: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 297: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	44,  // 298: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 299: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 300: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	46,  // 301: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	48,  // 302: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	51,  // 303: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	53,  // 304: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	56,  // 305: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	58,  // 306: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	64,  // 307: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	66,  // 308: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	68,  // 309: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	95,  // 310: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	82,  // 311: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	84,  // 312: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	87,  // 313: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	94,  // 314: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	104, // 315: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	108, // 316: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	111, // 317: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	113, // 318: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	117, // 319: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	119, // 320: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	121, // 321: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	123, // 322: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	125, // 323: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	127, // 324: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	289, // [289:325] is the sub-list for method output_type
-	253, // [253:289] is the sub-list for method input_type
-	253, // [253:253] is the sub-list for extension type_name
-	253, // [253:253] is the sub-list for extension extendee
-	0,   // [0:253] is the sub-list for field type_name
+	161, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	32,  // 68: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
+	33,  // 69: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
+	144, // 70: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	144, // 71: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	144, // 72: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	152, // 73: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	153, // 74: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	154, // 75: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	155, // 76: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	138, // 77: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	156, // 78: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	158, // 79: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	162, // 80: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	145, // 81: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	150, // 82: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	36,  // 83: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	161, // 84: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	31,  // 85: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 86: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 87: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 88: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 89: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	31,  // 90: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	35,  // 91: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 92: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 93: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 94: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 95: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 96: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	160, // 97: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	31,  // 98: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	41,  // 99: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 100: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	144, // 101: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	41,  // 102: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	163, // 103: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	164, // 104: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	165, // 105: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	165, // 106: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	165, // 107: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	165, // 108: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 109: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	144, // 110: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	57,  // 111: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	164, // 112: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	52,  // 113: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	163, // 114: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	57,  // 115: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	41,  // 116: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	57,  // 117: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	165, // 118: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	61,  // 119: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	63,  // 120: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	41,  // 121: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	144, // 122: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	144, // 123: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	62,  // 124: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	62,  // 125: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	144, // 126: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	165, // 127: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	165, // 128: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 129: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	65,  // 130: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 131: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	57,  // 132: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	165, // 133: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	65,  // 134: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	57,  // 135: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	165, // 136: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	57,  // 137: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 138: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	165, // 139: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 140: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	144, // 141: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	144, // 142: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	74,  // 143: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	72,  // 144: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	144, // 145: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	144, // 146: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	144, // 147: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	144, // 148: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	166, // 149: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	144, // 150: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	144, // 151: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	144, // 152: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	144, // 153: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	139, // 154: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	144, // 155: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	73,  // 156: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	144, // 157: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	75,  // 158: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	73,  // 159: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	144, // 160: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	161, // 161: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	140, // 162: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	141, // 163: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	142, // 164: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	165, // 165: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	152, // 166: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	144, // 167: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	144, // 168: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	167, // 169: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	81,  // 170: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	154, // 171: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	73,  // 172: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	61,  // 173: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	144, // 174: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	144, // 175: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	168, // 176: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	144, // 177: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	75,  // 178: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	151, // 179: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	144, // 180: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	144, // 181: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	144, // 182: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	165, // 183: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	144, // 184: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	57,  // 185: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	83,  // 186: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	83,  // 187: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	165, // 188: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	57,  // 189: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	165, // 190: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	169, // 191: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	144, // 192: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	144, // 193: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	144, // 194: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	165, // 195: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57,  // 196: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	88,  // 197: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	90,  // 198: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	91,  // 199: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	165, // 200: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	144, // 201: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	144, // 202: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 203: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	165, // 204: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 205: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	95,  // 206: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	93,  // 207: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	94,  // 208: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	80,  // 209: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 210: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	101, // 211: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	99,  // 212: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	80,  // 213: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	79,  // 214: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	76,  // 215: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	77,  // 216: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 217: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	77,  // 218: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	78,  // 219: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	98,  // 220: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	143, // 221: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	170, // 222: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	171, // 223: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	100, // 224: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	144, // 225: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	156, // 226: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	144, // 227: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	166, // 228: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	172, // 229: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	173, // 230: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 231: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	174, // 232: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	104, // 233: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	103, // 234: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	105, // 235: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	105, // 236: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	144, // 237: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	107, // 238: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	108, // 239: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	144, // 240: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	166, // 241: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	166, // 242: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	111, // 243: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	111, // 244: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	166, // 245: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	166, // 246: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	111, // 247: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 248: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	166, // 249: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	116, // 250: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	116, // 251: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	116, // 252: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	117, // 253: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	108, // 254: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 255: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	166, // 256: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	130, // 257: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 258: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 259: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 260: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 261: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 262: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 263: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 264: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 265: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 266: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 267: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 268: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 269: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 270: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	49,  // 271: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	51,  // 272: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	54,  // 273: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	56,  // 274: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	59,  // 275: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	64,  // 276: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	67,  // 277: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	69,  // 278: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	71,  // 279: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	82,  // 280: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	85,  // 281: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	87,  // 282: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	92,  // 283: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	102, // 284: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	109, // 285: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	112, // 286: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	114, // 287: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	118, // 288: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	120, // 289: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	122, // 290: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	124, // 291: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	126, // 292: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	128, // 293: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 294: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 295: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 296: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 297: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 298: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 299: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 300: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 301: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 302: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 303: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 304: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 305: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	48,  // 306: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	50,  // 307: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	53,  // 308: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	55,  // 309: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	58,  // 310: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	60,  // 311: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	66,  // 312: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	68,  // 313: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	70,  // 314: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	97,  // 315: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	84,  // 316: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	86,  // 317: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	89,  // 318: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	96,  // 319: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	106, // 320: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	110, // 321: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	113, // 322: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	115, // 323: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	119, // 324: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	121, // 325: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	123, // 326: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	125, // 327: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	127, // 328: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	129, // 329: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	294, // [294:330] is the sub-list for method output_type
+	258, // [258:294] is the sub-list for method input_type
+	258, // [258:258] is the sub-list for extension type_name
+	258, // [258:258] is the sub-list for extension extendee
+	0,   // [0:258] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13773,19 +13952,19 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Delete)(nil),
 		(*Answer_Flush)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[45].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[64].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[72].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[93].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[102].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[110].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[47].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[66].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[74].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[95].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[104].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[112].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   132,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1277,6 +1277,20 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.PossibleDeviations) > 0 {
+		for iNdEx := len(m.PossibleDeviations) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.PossibleDeviations[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x51
+			i--
+			dAtA[i] = 0xa2
+		}
+	}
 	if m.Fold != nil {
 		size, err := m.Fold.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -2221,6 +2235,12 @@ func (m *Step) SizeVT() (n int) {
 	if m.Fold != nil {
 		l = m.Fold.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.PossibleDeviations) > 0 {
+		for _, e := range m.PossibleDeviations {
+			l = e.SizeVT()
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6701,6 +6721,40 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				m.Fold = &Fold{}
 			}
 			if err := m.Fold.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 1300:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PossibleDeviations", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.PossibleDeviations = append(m.PossibleDeviations, &v1.PossibleDeviation{})
+			if err := m.PossibleDeviations[len(m.PossibleDeviations)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -309,7 +309,9 @@ type Report struct {
 	// The id of the deviation that the report counts for, or whose finding it withdraws; empty if there is none.
 	DeviationId string `protobuf:"bytes,900,opt,name=deviation_id,json=deviationId,proto3" json:"deviation_id,omitempty"`
 	// A late step may still withdraw the finding.
-	Revisable     bool `protobuf:"varint,1000,opt,name=revisable,proto3" json:"revisable,omitempty"`
+	Revisable bool `protobuf:"varint,1000,opt,name=revisable,proto3" json:"revisable,omitempty"`
+	// For POSSIBLE_DEVIATION, which has an explanation too.
+	Possible      *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -561,6 +563,13 @@ func (x *Report) GetRevisable() bool {
 	return false
 }
 
+func (x *Report) GetPossible() *v1.PossibleDeviation {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
 // ReportGap states that a shard no longer has some reports that the filters might have matched.
 type ReportGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -654,7 +663,7 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\areports\x18\x01 \x03(\v2\x0f.spex.v1.ReportR\areports\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12&\n" +
 	"\x04gaps\x18\x03 \x03(\v2\x12.spex.v1.ReportGapR\x04gaps\x121\n" +
-	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\x8c\n" +
+	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xcb\n" +
 	"\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x0e\n" +
@@ -693,7 +702,9 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12.\n" +
 	"\x04data\x18\xf5\x03 \x03(\v2\x19.spex.v1.Report.DataEntryR\x04data\x12\"\n" +
 	"\fdeviation_id\x18\x84\a \x01(\tR\vdeviationId\x12\x1d\n" +
-	"\trevisable\x18\xe8\a \x01(\bR\trevisable\x1a7\n" +
+	"\trevisable\x18\xe8\a \x01(\bR\trevisable\x12=\n" +
+	"\bpossible\x18\x94\n" +
+	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
@@ -739,6 +750,7 @@ var file_spex_v1_watch_proto_goTypes = []any{
 	(*v1.Origin)(nil),             // 15: spex.types.v1.Origin
 	(v1.LossReason)(0),            // 16: spex.types.v1.LossReason
 	(*v1.Finding)(nil),            // 17: spex.types.v1.Finding
+	(*v1.PossibleDeviation)(nil),  // 18: spex.types.v1.PossibleDeviation
 }
 var file_spex_v1_watch_proto_depIdxs = []int32{
 	6,  // 0: spex.v1.WatchRequest.kinds:type_name -> spex.types.v1.ReportKind
@@ -760,14 +772,15 @@ var file_spex_v1_watch_proto_depIdxs = []int32{
 	16, // 16: spex.v1.Report.loss_reason:type_name -> spex.types.v1.LossReason
 	17, // 17: spex.v1.Report.finding:type_name -> spex.types.v1.Finding
 	5,  // 18: spex.v1.Report.data:type_name -> spex.v1.Report.DataEntry
-	6,  // 19: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
-	1,  // 20: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
-	2,  // 21: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
-	21, // [21:22] is the sub-list for method output_type
-	20, // [20:21] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	18, // 19: spex.v1.Report.possible:type_name -> spex.types.v1.PossibleDeviation
+	6,  // 20: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
+	1,  // 21: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
+	2,  // 22: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
+	22, // [22:23] is the sub-list for method output_type
+	21, // [21:22] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_watch_proto_init() }

@@ -668,10 +668,12 @@ type LedgerRecord struct {
 	// None of the findings that have left recent happened after this time. From feature level 10 on.
 	EarlierHappened int64 `protobuf:"varint,13,opt,name=earlier_happened,json=earlierHappened,proto3" json:"earlier_happened,omitempty"`
 	// The fields from here on are for records and requests, from feature level 10 on; see ledger.Entry.
-	Reporter      string      `protobuf:"bytes,14,opt,name=reporter,proto3" json:"reporter,omitempty"`
-	Detail        string      `protobuf:"bytes,15,opt,name=detail,proto3" json:"detail,omitempty"`
-	Runs          []*RunCount `protobuf:"bytes,16,rep,name=runs,proto3" json:"runs,omitempty"`
-	Awaited       []uint64    `protobuf:"fixed64,17,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`
+	Reporter string      `protobuf:"bytes,14,opt,name=reporter,proto3" json:"reporter,omitempty"`
+	Detail   string      `protobuf:"bytes,15,opt,name=detail,proto3" json:"detail,omitempty"`
+	Runs     []*RunCount `protobuf:"bytes,16,rep,name=runs,proto3" json:"runs,omitempty"`
+	Awaited  []uint64    `protobuf:"fixed64,17,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`
+	// For a possible deviation, from feature level 12 on: how many of its instances are gone.
+	Gone          uint64 `protobuf:"varint,18,opt,name=gone,proto3" json:"gone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +825,13 @@ func (x *LedgerRecord) GetAwaited() []uint64 {
 		return x.Awaited
 	}
 	return nil
+}
+
+func (x *LedgerRecord) GetGone() uint64 {
+	if x != nil {
+		return x.Gone
+	}
+	return 0
 }
 
 type ShardHeader struct {
@@ -4615,7 +4624,7 @@ func (x *MissingStep) GetVersion() uint64 {
 	return 0
 }
 
-// Possibilities is what the missing steps of an instance may have done so far.
+// Possibilities is what the missing steps of an instance may have done so far, and what else is in doubt about it.
 type Possibilities struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The states that the instance may be in besides its own, sorted.
@@ -4625,7 +4634,11 @@ type Possibilities struct {
 	// A finding is unchecked, since a missing step could explain it.
 	Excused bool `protobuf:"varint,3,opt,name=excused,proto3" json:"excused,omitempty"`
 	// A late step was taken at the end, so its true place is unchecked.
-	Unplaced      bool `protobuf:"varint,4,opt,name=unplaced,proto3" json:"unplaced,omitempty"`
+	Unplaced bool `protobuf:"varint,4,opt,name=unplaced,proto3" json:"unplaced,omitempty"`
+	// The fields from here on are from feature level 12 on.
+	Deviations []*v1.PossibleDeviation `protobuf:"bytes,5,rep,name=deviations,proto3" json:"deviations,omitempty"`
+	// A resync has stood for steps that nobody has seen.
+	Resynced      bool `protobuf:"varint,6,opt,name=resynced,proto3" json:"resynced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4684,6 +4697,20 @@ func (x *Possibilities) GetExcused() bool {
 func (x *Possibilities) GetUnplaced() bool {
 	if x != nil {
 		return x.Unplaced
+	}
+	return false
+}
+
+func (x *Possibilities) GetDeviations() []*v1.PossibleDeviation {
+	if x != nil {
+		return x.Deviations
+	}
+	return nil
+}
+
+func (x *Possibilities) GetResynced() bool {
+	if x != nil {
+		return x.Resynced
 	}
 	return false
 }
@@ -5316,7 +5343,9 @@ type ReportRecord struct {
 	// See spex.v1.Report.
 	Revisable bool `protobuf:"varint,700,opt,name=revisable,proto3" json:"revisable,omitempty"`
 	// For a withdrawal without a deadline: when its step was stored, unix nanoseconds.
-	StepTime      int64 `protobuf:"varint,701,opt,name=step_time,json=stepTime,proto3" json:"step_time,omitempty"`
+	StepTime int64 `protobuf:"varint,701,opt,name=step_time,json=stepTime,proto3" json:"step_time,omitempty"`
+	// For POSSIBLE_DEVIATION.
+	Possible      *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5503,6 +5532,13 @@ func (x *ReportRecord) GetStepTime() int64 {
 		return x.StepTime
 	}
 	return 0
+}
+
+func (x *ReportRecord) GetPossible() *v1.PossibleDeviation {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
 }
 
 type SpecVersionRecord struct {
@@ -6230,7 +6266,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermark\x120\n" +
 	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memo\x126\n" +
 	"\x06impact\x18\xe8\a \x01(\v2\x1b.spex.state.v1.ImpactRecordH\x00R\x06impactB\x06\n" +
-	"\x04kind\"\xe9\x04\n" +
+	"\x04kind\"\xfd\x04\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
@@ -6251,7 +6287,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\breporter\x18\x0e \x01(\tR\breporter\x12\x16\n" +
 	"\x06detail\x18\x0f \x01(\tR\x06detail\x12+\n" +
 	"\x04runs\x18\x10 \x03(\v2\x17.spex.state.v1.RunCountR\x04runs\x12\x18\n" +
-	"\aawaited\x18\x11 \x03(\x06R\aawaited\"\x8f\a\n" +
+	"\aawaited\x18\x11 \x03(\x06R\aawaited\x12\x12\n" +
+	"\x04gone\x18\x12 \x01(\x04R\x04gone\"\x8f\a\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6653,12 +6690,16 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aprocess\x18\v \x01(\x04R\aprocess\x12\x1d\n" +
 	"\aversion\x18\f \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
 	"\n" +
-	"\b_version\"w\n" +
+	"\b_version\"\xd5\x01\n" +
 	"\rPossibilities\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
 	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +
 	"\aexcused\x18\x03 \x01(\bR\aexcused\x12\x1a\n" +
-	"\bunplaced\x18\x04 \x01(\bR\bunplaced\"\xd5\x03\n" +
+	"\bunplaced\x18\x04 \x01(\bR\bunplaced\x12@\n" +
+	"\n" +
+	"deviations\x18\x05 \x03(\v2 .spex.types.v1.PossibleDeviationR\n" +
+	"deviations\x12\x1a\n" +
+	"\bresynced\x18\x06 \x01(\bR\bresynced\"\xd5\x03\n" +
 	"\n" +
 	"SavedState\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
@@ -6714,7 +6755,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05until\x18\x03 \x01(\x03R\x05until\x12\x1c\n" +
-	"\tprincipal\x18d \x01(\tR\tprincipal\"\xfb\x06\n" +
+	"\tprincipal\x18d \x01(\tR\tprincipal\"\xba\a\n" +
 	"\fReportRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12*\n" +
@@ -6740,7 +6781,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12\x13\n" +
 	"\x04data\x18\xf5\x03 \x01(\tR\x04data\x12\x1d\n" +
 	"\trevisable\x18\xbc\x05 \x01(\bR\trevisable\x12\x1c\n" +
-	"\tstep_time\x18\xbd\x05 \x01(\x03R\bstepTime\"\xdd\x01\n" +
+	"\tstep_time\x18\xbd\x05 \x01(\x03R\bstepTime\x12=\n" +
+	"\bpossible\x18\x94\n" +
+	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\"\xdd\x01\n" +
 	"\x11SpecVersionRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
 	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x1d\n" +
@@ -6823,104 +6866,105 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
-	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
-	(*Record)(nil),              // 1: spex.state.v1.Record
-	(*LedgerRecord)(nil),        // 2: spex.state.v1.LedgerRecord
-	(*ShardHeader)(nil),         // 3: spex.state.v1.ShardHeader
-	(*CatalogHeader)(nil),       // 4: spex.state.v1.CatalogHeader
-	(*StageRecord)(nil),         // 5: spex.state.v1.StageRecord
-	(*SpecRecord)(nil),          // 6: spex.state.v1.SpecRecord
-	(*OverflowRecord)(nil),      // 7: spex.state.v1.OverflowRecord
-	(*ModelRecord)(nil),         // 8: spex.state.v1.ModelRecord
-	(*DeviationRecord)(nil),     // 9: spex.state.v1.DeviationRecord
-	(*Sighting)(nil),            // 10: spex.state.v1.Sighting
-	(*TallyRecord)(nil),         // 11: spex.state.v1.TallyRecord
-	(*Tally)(nil),               // 12: spex.state.v1.Tally
-	(*MetaEntry)(nil),           // 13: spex.state.v1.MetaEntry
-	(*InstanceRecord)(nil),      // 14: spex.state.v1.InstanceRecord
-	(*Involvements)(nil),        // 15: spex.state.v1.Involvements
-	(*Involvement)(nil),         // 16: spex.state.v1.Involvement
-	(*Charge)(nil),              // 17: spex.state.v1.Charge
-	(*ImpactRecord)(nil),        // 18: spex.state.v1.ImpactRecord
-	(*RowsRecord)(nil),          // 19: spex.state.v1.RowsRecord
-	(*PositionRecord)(nil),      // 20: spex.state.v1.PositionRecord
-	(*ReadRecord)(nil),          // 21: spex.state.v1.ReadRecord
-	(*SourceRecord)(nil),        // 22: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 23: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 24: spex.state.v1.RuleState
-	(*Recall)(nil),              // 25: spex.state.v1.Recall
-	(*DeadlineDoubt)(nil),       // 26: spex.state.v1.DeadlineDoubt
-	(*PartialTotals)(nil),       // 27: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),        // 28: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),        // 29: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),    // 30: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),      // 31: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 32: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 33: spex.state.v1.StepRecord
-	(*RareEvidence)(nil),        // 34: spex.state.v1.RareEvidence
-	(*OrderRecord)(nil),         // 35: spex.state.v1.OrderRecord
-	(*MissingStep)(nil),         // 36: spex.state.v1.MissingStep
-	(*Possibilities)(nil),       // 37: spex.state.v1.Possibilities
-	(*SavedState)(nil),          // 38: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),       // 39: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 40: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 41: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 42: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 43: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 44: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 45: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 46: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 47: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 48: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 49: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 50: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 51: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 52: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 53: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 54: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 55: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 56: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 57: spex.state.v1.Token
-	(*Change)(nil),              // 58: spex.state.v1.Change
-	(*Note)(nil),                // 59: spex.state.v1.Note
-	(*Decision)(nil),            // 60: spex.state.v1.Decision
-	(*Watermark)(nil),           // 61: spex.state.v1.Watermark
-	(*SourceMemo)(nil),          // 62: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),             // 63: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 64: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 65: spex.types.v1.Transition
-	(*RunCount)(nil),            // 66: spex.state.v1.RunCount
-	(*Restore)(nil),             // 67: spex.state.v1.Restore
-	(*Split)(nil),               // 68: spex.state.v1.Split
-	(*SlotRange)(nil),           // 69: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 70: spex.state.v1.Settings
-	(*Backup)(nil),              // 71: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 72: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 73: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 74: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 75: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 76: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 77: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 78: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 79: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 80: spex.types.v1.Consequences
-	(*Key)(nil),                 // 81: spex.state.v1.Key
-	(*ReleaseRecord)(nil),       // 82: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),         // 83: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 84: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 85: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),          // 86: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),          // 87: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 88: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 89: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 90: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 91: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 92: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 93: spex.types.v1.Effect
-	(*Step)(nil),                // 94: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 95: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 96: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 97: spex.state.v1.Erasure
+	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
+	(*Record)(nil),               // 1: spex.state.v1.Record
+	(*LedgerRecord)(nil),         // 2: spex.state.v1.LedgerRecord
+	(*ShardHeader)(nil),          // 3: spex.state.v1.ShardHeader
+	(*CatalogHeader)(nil),        // 4: spex.state.v1.CatalogHeader
+	(*StageRecord)(nil),          // 5: spex.state.v1.StageRecord
+	(*SpecRecord)(nil),           // 6: spex.state.v1.SpecRecord
+	(*OverflowRecord)(nil),       // 7: spex.state.v1.OverflowRecord
+	(*ModelRecord)(nil),          // 8: spex.state.v1.ModelRecord
+	(*DeviationRecord)(nil),      // 9: spex.state.v1.DeviationRecord
+	(*Sighting)(nil),             // 10: spex.state.v1.Sighting
+	(*TallyRecord)(nil),          // 11: spex.state.v1.TallyRecord
+	(*Tally)(nil),                // 12: spex.state.v1.Tally
+	(*MetaEntry)(nil),            // 13: spex.state.v1.MetaEntry
+	(*InstanceRecord)(nil),       // 14: spex.state.v1.InstanceRecord
+	(*Involvements)(nil),         // 15: spex.state.v1.Involvements
+	(*Involvement)(nil),          // 16: spex.state.v1.Involvement
+	(*Charge)(nil),               // 17: spex.state.v1.Charge
+	(*ImpactRecord)(nil),         // 18: spex.state.v1.ImpactRecord
+	(*RowsRecord)(nil),           // 19: spex.state.v1.RowsRecord
+	(*PositionRecord)(nil),       // 20: spex.state.v1.PositionRecord
+	(*ReadRecord)(nil),           // 21: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),         // 22: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),       // 23: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),            // 24: spex.state.v1.RuleState
+	(*Recall)(nil),               // 25: spex.state.v1.Recall
+	(*DeadlineDoubt)(nil),        // 26: spex.state.v1.DeadlineDoubt
+	(*PartialTotals)(nil),        // 27: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),         // 28: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),         // 29: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),     // 30: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),       // 31: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),   // 32: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),           // 33: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),         // 34: spex.state.v1.RareEvidence
+	(*OrderRecord)(nil),          // 35: spex.state.v1.OrderRecord
+	(*MissingStep)(nil),          // 36: spex.state.v1.MissingStep
+	(*Possibilities)(nil),        // 37: spex.state.v1.Possibilities
+	(*SavedState)(nil),           // 38: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),        // 39: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),           // 40: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),         // 41: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),       // 42: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),           // 43: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),       // 44: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),         // 45: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),    // 46: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),   // 47: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),         // 48: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),           // 49: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),      // 50: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),      // 51: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),       // 52: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),       // 53: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),           // 54: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 55: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 56: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 57: spex.state.v1.Token
+	(*Change)(nil),               // 58: spex.state.v1.Change
+	(*Note)(nil),                 // 59: spex.state.v1.Note
+	(*Decision)(nil),             // 60: spex.state.v1.Decision
+	(*Watermark)(nil),            // 61: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 62: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 63: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 64: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 65: spex.types.v1.Transition
+	(*RunCount)(nil),             // 66: spex.state.v1.RunCount
+	(*Restore)(nil),              // 67: spex.state.v1.Restore
+	(*Split)(nil),                // 68: spex.state.v1.Split
+	(*SlotRange)(nil),            // 69: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 70: spex.state.v1.Settings
+	(*Backup)(nil),               // 71: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 72: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 73: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 74: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 75: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil),  // 76: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 77: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 78: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 79: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 80: spex.types.v1.Consequences
+	(*Key)(nil),                  // 81: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 82: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 83: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 84: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 85: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 86: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 87: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 88: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 89: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 90: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 91: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 92: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 93: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 94: spex.types.v1.Effect
+	(*Step)(nil),                 // 95: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 96: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 97: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 98: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7033,47 +7077,49 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	65,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
 	38,  // 108: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
 	37,  // 109: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	24,  // 110: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	32,  // 111: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	37,  // 112: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	33,  // 113: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	77,  // 114: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	93,  // 115: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	40,  // 116: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	78,  // 117: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	63,  // 118: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 119: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	32,  // 120: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	81,  // 121: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	44,  // 122: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	94,  // 123: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	63,  // 124: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 125: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	65,  // 126: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	89,  // 127: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	64,  // 128: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	73,  // 129: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 130: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	79,  // 131: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	90,  // 132: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	31,  // 133: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	91,  // 134: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	63,  // 135: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 136: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	63,  // 137: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 138: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	65,  // 139: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	95,  // 140: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	65,  // 141: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	96,  // 142: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 143: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	63,  // 144: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	97,  // 145: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	93,  // 110: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	24,  // 111: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	32,  // 112: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	37,  // 113: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	33,  // 114: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	77,  // 115: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	94,  // 116: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	40,  // 117: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	78,  // 118: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	63,  // 119: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	65,  // 120: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	32,  // 121: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	81,  // 122: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	44,  // 123: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	95,  // 124: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	63,  // 125: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 126: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	65,  // 127: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	89,  // 128: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	64,  // 129: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	73,  // 130: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	32,  // 131: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	79,  // 132: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	90,  // 133: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	31,  // 134: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	91,  // 135: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	93,  // 136: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	63,  // 137: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 138: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	63,  // 139: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	73,  // 140: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	65,  // 141: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	96,  // 142: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	65,  // 143: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	97,  // 144: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 145: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	63,  // 146: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	98,  // 147: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	148, // [148:148] is the sub-list for method output_type
+	148, // [148:148] is the sub-list for method input_type
+	148, // [148:148] is the sub-list for extension type_name
+	148, // [148:148] is the sub-list for extension extendee
+	0,   // [0:148] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }

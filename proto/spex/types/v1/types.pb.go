@@ -173,6 +173,8 @@ const (
 	ReportKind_REPORT_KIND_RULE_UNCHECKED ReportKind = 8
 	// A late step showed that it was in time: an earlier TIMEOUT or RULE_OVERDUE was wrong.
 	ReportKind_REPORT_KIND_WITHDRAWN ReportKind = 9
+	// An instance has a PossibleDeviation. It is reported when the instance gets it. No report tells of its end.
+	ReportKind_REPORT_KIND_POSSIBLE_DEVIATION ReportKind = 10
 	// An instance began.
 	ReportKind_REPORT_KIND_INITIALISED ReportKind = 16
 	// An instance was deleted on request.
@@ -196,26 +198,28 @@ var (
 		7:  "REPORT_KIND_RULE_OVERDUE",
 		8:  "REPORT_KIND_RULE_UNCHECKED",
 		9:  "REPORT_KIND_WITHDRAWN",
+		10: "REPORT_KIND_POSSIBLE_DEVIATION",
 		16: "REPORT_KIND_INITIALISED",
 		17: "REPORT_KIND_DELETED",
 		18: "REPORT_KIND_PRUNED",
 		19: "REPORT_KIND_MODEL_MODE",
 	}
 	ReportKind_value = map[string]int32{
-		"REPORT_KIND_UNSPECIFIED":     0,
-		"REPORT_KIND_DEVIATION":       1,
-		"REPORT_KIND_TIMEOUT":         2,
-		"REPORT_KIND_RUN_VIOLATION":   3,
-		"REPORT_KIND_JOINT_DEVIATION": 4,
-		"REPORT_KIND_LOST_STEP":       5,
-		"REPORT_KIND_RULE_BROKEN":     6,
-		"REPORT_KIND_RULE_OVERDUE":    7,
-		"REPORT_KIND_RULE_UNCHECKED":  8,
-		"REPORT_KIND_WITHDRAWN":       9,
-		"REPORT_KIND_INITIALISED":     16,
-		"REPORT_KIND_DELETED":         17,
-		"REPORT_KIND_PRUNED":          18,
-		"REPORT_KIND_MODEL_MODE":      19,
+		"REPORT_KIND_UNSPECIFIED":        0,
+		"REPORT_KIND_DEVIATION":          1,
+		"REPORT_KIND_TIMEOUT":            2,
+		"REPORT_KIND_RUN_VIOLATION":      3,
+		"REPORT_KIND_JOINT_DEVIATION":    4,
+		"REPORT_KIND_LOST_STEP":          5,
+		"REPORT_KIND_RULE_BROKEN":        6,
+		"REPORT_KIND_RULE_OVERDUE":       7,
+		"REPORT_KIND_RULE_UNCHECKED":     8,
+		"REPORT_KIND_WITHDRAWN":          9,
+		"REPORT_KIND_POSSIBLE_DEVIATION": 10,
+		"REPORT_KIND_INITIALISED":        16,
+		"REPORT_KIND_DELETED":            17,
+		"REPORT_KIND_PRUNED":             18,
+		"REPORT_KIND_MODEL_MODE":         19,
 	}
 )
 
@@ -1633,7 +1637,9 @@ type Specification struct {
 	// Steps are judged in the order in which they arrive, whatever their event times.
 	ArrivalOrder bool `protobuf:"varint,701,opt,name=arrival_order,json=arrivalOrder,proto3" json:"arrival_order,omitempty"`
 	// Set by the server for a version that allows both ways of a rollout. It is ignored in requests.
-	Rollout       *Rollout `protobuf:"bytes,705,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	Rollout *Rollout `protobuf:"bytes,705,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	// Programs take the event time of a step while they hold its row, so even close times prove an order. From feature level 12 on.
+	ExactTimes    bool `protobuf:"varint,1300,opt,name=exact_times,json=exactTimes,proto3" json:"exact_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1813,6 +1819,13 @@ func (x *Specification) GetRollout() *Rollout {
 		return x.Rollout
 	}
 	return nil
+}
+
+func (x *Specification) GetExactTimes() bool {
+	if x != nil {
+		return x.ExactTimes
+	}
+	return false
 }
 
 // Rollout says between which versions a rollout stands.
@@ -2576,6 +2589,124 @@ func (x *Finding) GetRuleTitle() string {
 	return ""
 }
 
+// PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits
+// the evidence avoids. From feature level 12 on.
+type PossibleDeviation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// DEVIATION, RULE_BROKEN, RULE_OVERDUE or TIMEOUT. UNSPECIFIED stands for those that had no room for a name.
+	Kind ReportKind `protobuf:"varint,1,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
+	// For DEVIATION. For TIMEOUT, it has only the state, as its source.
+	Transition *Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
+	Rule       string      `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters" or "clocks". Or a step is missing:
+	// the reason of spex.v1.MissingStep. There may be more.
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Of an instance: the first step at fault, and the newest ones; up to 8.
+	Seqs []uint64 `protobuf:"varint,5,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
+	// The rest is not stored. id is that of its line among the blind spots.
+	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
+	// What may deviate, in the words of the title of a deviation.
+	Title string `protobuf:"bytes,7,opt,name=title,proto3" json:"title,omitempty"`
+	// Why it is not proved, and the one thing that would decide it; a sentence each.
+	Why           string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
+	Remedy        string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PossibleDeviation) Reset() {
+	*x = PossibleDeviation{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PossibleDeviation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PossibleDeviation) ProtoMessage() {}
+
+func (x *PossibleDeviation) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PossibleDeviation.ProtoReflect.Descriptor instead.
+func (*PossibleDeviation) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PossibleDeviation) GetKind() ReportKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ReportKind_REPORT_KIND_UNSPECIFIED
+}
+
+func (x *PossibleDeviation) GetTransition() *Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
+func (x *PossibleDeviation) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetSeqs() []uint64 {
+	if x != nil {
+		return x.Seqs
+	}
+	return nil
+}
+
+func (x *PossibleDeviation) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *PossibleDeviation) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // FailedKey is a key for which a rule with for_every is false.
 type FailedKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2587,7 +2718,7 @@ type FailedKey struct {
 
 func (x *FailedKey) Reset() {
 	*x = FailedKey{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2730,7 @@ func (x *FailedKey) String() string {
 func (*FailedKey) ProtoMessage() {}
 
 func (x *FailedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2743,7 @@ func (x *FailedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedKey.ProtoReflect.Descriptor instead.
 func (*FailedKey) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FailedKey) GetValues() []string {
@@ -2638,7 +2769,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2781,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2794,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Revision) GetTime() *timestamppb.Timestamp {
@@ -2720,7 +2851,7 @@ type RuleCounts struct {
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2863,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2876,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2841,7 +2972,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +2984,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +2997,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2936,7 +3067,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3079,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3092,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -3077,7 +3208,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3220,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3233,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -3141,7 +3272,7 @@ type Sender struct {
 
 func (x *Sender) Reset() {
 	*x = Sender{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3284,7 @@ func (x *Sender) String() string {
 func (*Sender) ProtoMessage() {}
 
 func (x *Sender) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3297,7 @@ func (x *Sender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sender.ProtoReflect.Descriptor instead.
 func (*Sender) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Sender) GetService() string {
@@ -3203,7 +3334,7 @@ type Transaction struct {
 
 func (x *Transaction) Reset() {
 	*x = Transaction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3346,7 @@ func (x *Transaction) String() string {
 func (*Transaction) ProtoMessage() {}
 
 func (x *Transaction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3359,7 @@ func (x *Transaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
 func (*Transaction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Transaction) GetId() string {
@@ -3257,7 +3388,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3400,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3413,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -3317,7 +3448,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3460,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3473,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Position) GetSource() string {
@@ -3418,7 +3549,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3561,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3574,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -3574,7 +3705,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3717,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3730,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -3653,7 +3784,7 @@ type Past struct {
 
 func (x *Past) Reset() {
 	*x = Past{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3796,7 @@ func (x *Past) String() string {
 func (*Past) ProtoMessage() {}
 
 func (x *Past) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3809,7 @@ func (x *Past) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Past.ProtoReflect.Descriptor instead.
 func (*Past) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Past) GetActions() []string {
@@ -3739,7 +3870,7 @@ type PastStep struct {
 
 func (x *PastStep) Reset() {
 	*x = PastStep{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3882,7 @@ func (x *PastStep) String() string {
 func (*PastStep) ProtoMessage() {}
 
 func (x *PastStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[25]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3895,7 @@ func (x *PastStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
 func (*PastStep) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PastStep) GetAction() string {
@@ -3812,7 +3943,7 @@ type Once struct {
 
 func (x *Once) Reset() {
 	*x = Once{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3824,7 +3955,7 @@ func (x *Once) String() string {
 func (*Once) ProtoMessage() {}
 
 func (x *Once) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[26]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3837,7 +3968,7 @@ func (x *Once) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Once.ProtoReflect.Descriptor instead.
 func (*Once) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Once) GetKey() uint64 {
@@ -3888,7 +4019,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4031,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[27]
+	mi := &file_spex_types_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4044,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3974,7 +4105,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3986,7 +4117,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[28]
+	mi := &file_spex_types_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3999,7 +4130,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -4065,7 +4196,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4077,7 +4208,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[29]
+	mi := &file_spex_types_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4090,7 +4221,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -4163,7 +4294,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4175,7 +4306,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[30]
+	mi := &file_spex_types_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4188,7 +4319,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -4238,7 +4369,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4381,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[31]
+	mi := &file_spex_types_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4394,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -4301,7 +4432,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4444,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[32]
+	mi := &file_spex_types_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4457,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Grant) GetRole() Role {
@@ -4374,7 +4505,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4386,7 +4517,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[33]
+	mi := &file_spex_types_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4399,7 +4530,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -4496,7 +4627,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tKIND_NONE\x10\x01\x12\f\n" +
 	"\bKIND_ALL\x10\x02\x12\x11\n" +
 	"\rKIND_TERMINAL\x10\x03\x12\r\n" +
-	"\tKIND_LIST\x10\x04\"\xf9\b\n" +
+	"\tKIND_LIST\x10\x04\"\x9b\t\n" +
 	"\rSpecification\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -4519,7 +4650,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x05stays\x18\xf8\x03 \x03(\v2\x13.spex.types.v1.StayR\x05stays\x12C\n" +
 	"\x0fclock_tolerance\x18\xbc\x05 \x01(\v2\x19.google.protobuf.DurationR\x0eclockTolerance\x12$\n" +
 	"\rarrival_order\x18\xbd\x05 \x01(\bR\farrivalOrder\x121\n" +
-	"\arollout\x18\xc1\x05 \x01(\v2\x16.spex.types.v1.RolloutR\arollout\"n\n" +
+	"\arollout\x18\xc1\x05 \x01(\v2\x16.spex.types.v1.RolloutR\arollout\x12 \n" +
+	"\vexact_times\x18\x94\n" +
+	" \x01(\bR\n" +
+	"exactTimes\"n\n" +
 	"\aRollout\x12!\n" +
 	"\ffrom_version\x18\x01 \x01(\x04R\vfromVersion\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x0e\n" +
@@ -4585,7 +4719,19 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"failedKeys\x12)\n" +
 	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\x12\x1e\n" +
 	"\n" +
-	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\"#\n" +
+	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\"\x8d\x02\n" +
+	"\x11PossibleDeviation\x12-\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
+	"\n" +
+	"transition\x18\x02 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\x12\x12\n" +
+	"\x04rule\x18\x03 \x01(\tR\x04rule\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04seqs\x18\x05 \x03(\x04R\x04seqs\x12\x0e\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\x12\x14\n" +
+	"\x05title\x18\a \x01(\tR\x05title\x12\x10\n" +
+	"\x03why\x18\b \x01(\tR\x03why\x12\x16\n" +
+	"\x06remedy\x18\t \x01(\tR\x06remedy\"#\n" +
 	"\tFailedKey\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\tR\x06values\"\xba\x01\n" +
 	"\bRevision\x12.\n" +
@@ -4766,7 +4912,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x11MODEL_MODE_ABSENT\x10\x01\x12\x17\n" +
 	"\x13MODEL_MODE_LEARNING\x10\x02\x12\x16\n" +
 	"\x12MODEL_MODE_SEALING\x10\x03\x12\x15\n" +
-	"\x11MODEL_MODE_SEALED\x10\x04*\x98\x03\n" +
+	"\x11MODEL_MODE_SEALED\x10\x04*\xbc\x03\n" +
 	"\n" +
 	"ReportKind\x12\x1b\n" +
 	"\x17REPORT_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
@@ -4778,7 +4924,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x17REPORT_KIND_RULE_BROKEN\x10\x06\x12\x1c\n" +
 	"\x18REPORT_KIND_RULE_OVERDUE\x10\a\x12\x1e\n" +
 	"\x1aREPORT_KIND_RULE_UNCHECKED\x10\b\x12\x19\n" +
-	"\x15REPORT_KIND_WITHDRAWN\x10\t\x12\x1b\n" +
+	"\x15REPORT_KIND_WITHDRAWN\x10\t\x12\"\n" +
+	"\x1eREPORT_KIND_POSSIBLE_DEVIATION\x10\n" +
+	"\x12\x1b\n" +
 	"\x17REPORT_KIND_INITIALISED\x10\x10\x12\x17\n" +
 	"\x13REPORT_KIND_DELETED\x10\x11\x12\x16\n" +
 	"\x12REPORT_KIND_PRUNED\x10\x12\x12\x1a\n" +
@@ -4945,7 +5093,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -4978,31 +5126,32 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Instruction)(nil),           // 28: spex.types.v1.Instruction
 	(*TermInstruction)(nil),       // 29: spex.types.v1.TermInstruction
 	(*Finding)(nil),               // 30: spex.types.v1.Finding
-	(*FailedKey)(nil),             // 31: spex.types.v1.FailedKey
-	(*Revision)(nil),              // 32: spex.types.v1.Revision
-	(*RuleCounts)(nil),            // 33: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 34: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 35: spex.types.v1.Judgement
-	(*Origin)(nil),                // 36: spex.types.v1.Origin
-	(*Sender)(nil),                // 37: spex.types.v1.Sender
-	(*Transaction)(nil),           // 38: spex.types.v1.Transaction
-	(*Consequences)(nil),          // 39: spex.types.v1.Consequences
-	(*Position)(nil),              // 40: spex.types.v1.Position
-	(*Reading)(nil),               // 41: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 42: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 43: spex.types.v1.Past
-	(*PastStep)(nil),              // 44: spex.types.v1.PastStep
-	(*Once)(nil),                  // 45: spex.types.v1.Once
-	(*RunViolation)(nil),          // 46: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 47: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 48: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 49: spex.types.v1.Space
-	(*Memory)(nil),                // 50: spex.types.v1.Memory
-	(*Grant)(nil),                 // 51: spex.types.v1.Grant
-	(*Notifications)(nil),         // 52: spex.types.v1.Notifications
-	nil,                           // 53: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 54: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 55: google.protobuf.Timestamp
+	(*PossibleDeviation)(nil),     // 31: spex.types.v1.PossibleDeviation
+	(*FailedKey)(nil),             // 32: spex.types.v1.FailedKey
+	(*Revision)(nil),              // 33: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 34: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 35: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 36: spex.types.v1.Judgement
+	(*Origin)(nil),                // 37: spex.types.v1.Origin
+	(*Sender)(nil),                // 38: spex.types.v1.Sender
+	(*Transaction)(nil),           // 39: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 40: spex.types.v1.Consequences
+	(*Position)(nil),              // 41: spex.types.v1.Position
+	(*Reading)(nil),               // 42: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 43: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 44: spex.types.v1.Past
+	(*PastStep)(nil),              // 45: spex.types.v1.PastStep
+	(*Once)(nil),                  // 46: spex.types.v1.Once
+	(*RunViolation)(nil),          // 47: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 48: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 49: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 50: spex.types.v1.Space
+	(*Memory)(nil),                // 51: spex.types.v1.Memory
+	(*Grant)(nil),                 // 52: spex.types.v1.Grant
+	(*Notifications)(nil),         // 53: spex.types.v1.Notifications
+	nil,                           // 54: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 55: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 56: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -5012,61 +5161,63 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	54, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	54, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	55, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	55, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	54, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	34, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	55, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	35, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	25, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	27, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	26, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	24, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	54, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	55, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
 	23, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
 	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	54, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	55, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	29, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
 	7,  // 26: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
 	2,  // 27: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	54, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	55, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	55, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	56, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 30: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 31: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	31, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
-	55, // 33: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 34: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	55, // 35: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	55, // 36: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 37: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	24, // 38: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
-	0,  // 39: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 40: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 41: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 42: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	40, // 43: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	44, // 44: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	53, // 45: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	55, // 46: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 47: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 48: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 49: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 50: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 51: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 52: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 53: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	55, // 54: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	55, // 55: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	55, // 56: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	32, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	2,  // 33: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
+	19, // 34: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
+	56, // 35: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	19, // 36: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	56, // 37: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	56, // 38: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	19, // 39: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	24, // 40: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 41: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 42: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	19, // 43: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	19, // 44: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	41, // 45: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	45, // 46: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	54, // 47: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	56, // 48: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 49: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 50: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	19, // 51: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 52: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 53: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 54: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 55: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	56, // 56: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	56, // 57: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	56, // 58: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -5080,7 +5231,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      19,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
