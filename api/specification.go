@@ -36,6 +36,10 @@ func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 		return feature.Refusal(fmt.Sprintf("the specification %q has clock_tolerance. That needs", s.GetName()),
 			feature.Order, c.FeatureLevel, feature.UpgradeAll)
 	}
+	if c.FeatureLevel < feature.ExactTimes && s.GetExactTimes() {
+		return feature.Refusal(fmt.Sprintf("the specification %q has 'event_times: exact'. That needs", s.GetName()),
+			feature.ExactTimes, c.FeatureLevel, feature.UpgradeAll)
+	}
 	for _, r := range s.GetRules() {
 		if level := rules.Level(r); c.FeatureLevel < level {
 			return feature.Refusal(fmt.Sprintf("the rule %q of the specification %q needs", r.GetName(), s.GetName()),

@@ -30,6 +30,7 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Stays: []*typesv1.Stay{{}}}}}, 9},
 		{&typesv1.Specification{ClockTolerance: durationpb.New(time.Minute)}, 10},
 		{&typesv1.Specification{ArrivalOrder: true}, 10},
+		{&typesv1.Specification{ExactTimes: true}, 12},
 	} {
 		for level := range uint32(fsm.FeatureLevel + 1) {
 			err := CheckFeatures(fsm.Cluster{FeatureLevel: level}, tt.spec)

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "clock_tolerance", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit", "description", "timeouts", "data", "rules"}
+	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "clock_tolerance", "event_times", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit", "description", "timeouts", "data", "rules"}
 	transitionFields = []string{"from", "action", "to"}
 	transitionKeys   = []string{"from", "action", "to", "in", "description"}
 	errorFields      = []string{"deviation_still_equivalent", "deviation_not_equivalent", "coverage_gap", "transition_timeout", "rule"}
@@ -40,6 +40,8 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 			s.CauseTimeout, err = p.causeTimeout(name, value)
 		case "clock_tolerance":
 			s.ClockTolerance, s.ArrivalOrder, err = p.clockTolerance(name, value)
+		case "event_times":
+			s.ExactTimes, err = oneOf(p, name, value, eventTimesChoices)
 		case "transition_timeout":
 			s.TransitionTimeout, err = p.duration(name, value)
 		case "timeout_in_terminal_states":

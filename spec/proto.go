@@ -33,6 +33,7 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 		Transitions:             fromTransitions(m.GetTransitions()),
 		Stays:                   fromStays(m.GetStays()),
 		ArrivalOrder:            m.GetArrivalOrder(),
+		ExactTimes:              m.GetExactTimes(),
 	}
 	for _, p := range m.GetParts() {
 		s.Parts = append(s.Parts, Part{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: fromTransitions(p.GetTransitions()), Stays: fromStays(p.GetStays())})
@@ -131,6 +132,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 		Transitions:             toTransitions(s.Transitions),
 		Stays:                   toStays(s.Stays),
 		ArrivalOrder:            s.ArrivalOrder,
+		ExactTimes:              s.ExactTimes,
 		PrunableStates:          &typesv1.PrunableStates{States: append([]string(nil), s.Prunable.States...)},
 	}
 	// Leave out defaults of fields that an earlier release did not know. Then the message of a

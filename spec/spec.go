@@ -136,6 +136,9 @@ type Specification struct {
 	// ArrivalOrder is clock_tolerance: any. Steps are then judged in the order in which they arrive, whatever their event times.
 	// ClockTolerance must be 0 with it.
 	ArrivalOrder bool
+	// ExactTimes is event_times: exact. The programs take the event time of a step while they hold its row, so Spex does not swap
+	// close steps. ArrivalOrder must be false with it.
+	ExactTimes bool
 }
 
 // Normalize replaces every value that means "the default" by the default itself, so that two
@@ -248,7 +251,7 @@ func (s *Specification) validateSettings() error {
 			return err
 		}
 	}
-	if err := s.validateClockTolerance(); err != nil {
+	if err := cmp.Or(s.validateClockTolerance(), s.validateEventTimes()); err != nil {
 		return err
 	}
 	if err := s.Prunable.validate(); err != nil {

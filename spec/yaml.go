@@ -108,6 +108,9 @@ func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value st
 	if text := s.ClockToleranceText(); text != "" {
 		field("clock_tolerance", text)
 	}
+	if text := s.EventTimesText(); text != "" {
+		field("event_times", text)
+	}
 	if s.TimeoutInTerminalStates {
 		field("timeout_in_terminal_states", "true")
 	}

@@ -63,6 +63,7 @@ func joinSettings(old, next *spec.Specification) (*spec.Specification, error) {
 	both := &spec.Specification{
 		Name: next.Name, Description: next.Description, FirstModel: next.FirstModel, OnMissingModel: next.OnMissingModel,
 		ArrivalOrder: next.ArrivalOrder, Data: map[string]typesv1.DataType{},
+		ExactTimes:   old.ExactTimes && next.ExactTimes,
 		CauseTimeout: max(old.CauseTimeout, next.CauseTimeout),
 		HistoryLimit: max(old.HistoryLimit, next.HistoryLimit),
 		RulePolicy:   lenient(old.RulePolicy, next.RulePolicy),

@@ -96,6 +96,20 @@ func TestBridge(t *testing.T) {
 	}
 }
 
+// The code of either version may report a step, so one version alone cannot vouch for its time.
+func TestABridgeHasExactTimesOnlyIfBothVersionsHave(t *testing.T) {
+	const exact = "event_times: exact"
+	for _, tt := range []struct {
+		old, next string
+		want      bool
+	}{{exact, exact, true}, {exact, "", false}, {"", exact, false}} {
+		bridge, err := Bridge(compiled(t, ships+tt.old), compiled(t, packs+tt.next), 1)
+		if err != nil || bridge.GetExactTimes() != tt.want {
+			t.Errorf("from %q to %q: exact is %v, %v", tt.old, tt.next, bridge.GetExactTimes(), err)
+		}
+	}
+}
+
 var someStates, someActions = []string{"a", "b", "c", "d"}, []string{"x", "y", "z"}
 
 // drawVersion draws a version in which no step needs to name its state.

@@ -33,6 +33,7 @@ func Checks(s *spec.Specification) map[string]string {
 		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
 	out["clock_tolerance"] = s.ClockToleranceText()
+	out["event_times"] = s.EventTimesText()
 	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
 		out["on_error.rule"] = "accept"
 	}

@@ -108,6 +108,7 @@ type specJSON struct {
 	Model             string                `json:"model"`                      // what the model begins with: `specification` or `learned`
 	CauseTimeout      *string               `json:"cause_timeout,omitempty"`    // a duration; absent for the default
 	ClockTolerance    string                `json:"clock_tolerance,omitempty"`  // a duration, or `any`; absent for the default
+	EventTimes        string                `json:"event_times,omitempty"`      // `exact`; absent for the default
 	Parts             []partJSON            `json:"parts,omitempty"`            // only for a specification in parts
 	Description       string                `json:"description,omitempty"`      // absent without one
 	Stays             []stayJSON            `json:"stays,omitempty"`            // the lines with `in`, whose loops are among the transitions; absent without any
@@ -243,6 +244,7 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 		Model:          view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
 		CauseTimeout:   durationJSON(m.GetCauseTimeout().AsDuration()),
 		ClockTolerance: s.ClockToleranceText(),
+		EventTimes:     s.EventTimesText(),
 		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
 			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON),
 				Stays: cli.MapSlice(p.GetStays(), stayToJSON)}
