@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/impact"
@@ -23,34 +21,33 @@ import (
 // maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
 const maxForgotten = 10_000
 
-// adopter returns what takes back the counts of the instance.
-func (x excuser) adopter(rec *record) *adopter {
-	v := &revision{p: x.p, old: &replay{rec: rec}, missing: x.in.missing.Reason()}
-	return &adopter{judge: x.judge, revision: v, key: x.key, was: x.in, now: x.in}
+// withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
+func (x excuser) withdrawal(rec *record) *withdrawal {
+	return x.withdrawalOf(rec, x.p, x.in.missing.Reason())
 }
 
 // withdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
 func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
-	in, h, a := x.in, &x.in.history, x.adopter(rec)
+	in, h, w := x.in, &x.in.history, x.withdrawal(rec)
 	in.bar()
 	in.possible = lack.Crossing{}.After(in.possible, "")
-	since, versions := m.From, x.erasOf(rec)
+	since := m.From
 	for _, seq := range h.upTo(in.latest(), h.len()) {
 		if seq > 1 {
-			c := x.atTheTimeOf(versions, seq).cross(seq, h.at(seq), since)
+			c := x.atTheTimeOf(w.versions, seq).cross(seq, h.at(seq), since)
 			if !x.accuses(seq) {
 				c.To = nil
 			}
 			if c.Explains() {
-				x.withdrawStep(a, seq)
+				x.withdrawStep(w, seq)
 			}
 			x.pass(seq, c)
-			x.withdrawBroken(a, seq)
+			x.withdrawBroken(w, seq)
 		}
 		since = x.since(seq)
 	}
-	x.withdrawForgotten(a, m)
-	if len(a.withdrawn) == 0 {
+	x.withdrawForgotten(w, m)
+	if len(w.withdrawn) == 0 {
 		return
 	}
 	x.recount()
@@ -77,13 +74,13 @@ func (x excuser) accuses(seq uint64) bool {
 }
 
 // withdrawStep takes back the ruling of a step. A step that awaits its verdict is left to applyVerdict.
-func (x excuser) withdrawStep(a *adopter, seq uint64) {
+func (x excuser) withdrawStep(w *withdrawal, seq uint64) {
 	in := x.in
 	st := *in.history.at(seq)
 	if st.verdict != typesv1.Verdict_VERDICT_PENDING {
-		a.takeBackStep(seq)
+		w.takeBackStep(seq)
 		if st.verdict == typesv1.Verdict_VERDICT_OK { // a learning model has taken it
-			a.takeBackOccurrence(x.p.key, x.occurrenceAt(x.p, x.key, in, seq))
+			w.takeBackOccurrence(x.p.key, x.occurrenceAt(x.p, x.key, in, seq))
 		}
 		st.verdict, st.judgement, st.origin = typesv1.Verdict_VERDICT_OK, nil, nil
 		in.history.set(seq, st)
@@ -100,26 +97,18 @@ func (x excuser) withdrawStep(a *adopter, seq uint64) {
 }
 
 // withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that.
-func (x excuser) withdrawBroken(a *adopter, seq uint64) {
+func (x excuser) withdrawBroken(w *withdrawal, seq uint64) {
 	h := &x.in.history
 	for _, f := range h.at(seq).findings.List() {
-		if f.Kind != rules.Broken || !a.versionOf(f).ruleSet.Explained(f, x.lacks(seq)) {
+		if f.Kind != rules.Broken || !w.versionOf(f).ruleSet.Explained(f, x.lacks(seq)) {
 			continue
 		}
-		a.takeBackFinding(f)
+		w.takeBackFinding(f, false)
 		st := *h.at(seq)
 		st.findings = findingsOf(slices.DeleteFunc(slices.Clone(st.findings.List()), func(o *typesv1.Finding) bool { return o == f }))
 		h.set(seq, st)
 		x.excuse(f)
 	}
-}
-
-// takeBackFinding withdraws a stored finding, and returns the withdrawal.
-func (a *adopter) takeBackFinding(f *typesv1.Finding) *typesv1.Finding {
-	f = a.withdrawal(proto.CloneOf(f))
-	a.takeFinding(a.versionOf(f), a.key, a.was, f, false)
-	a.withdrawn = append(a.withdrawn, f.Seq)
-	return f
 }
 
 // forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.
@@ -137,7 +126,7 @@ func (x excuser) anyForgotten(m *statev1.MissingStep) bool {
 }
 
 // withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
-func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
+func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 	in, h := x.in, &x.in.history
 	if !x.anyForgotten(m) {
 		return
@@ -158,18 +147,17 @@ func (x excuser) withdrawForgotten(a *adopter, m *statev1.MissingStep) {
 		}
 		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}) {
 			f.Seq = c.Seq
-			a.takeBackFinding(f)
+			w.takeBackFinding(f, false)
 		}
 	}
-	versions := x.erasOf(a.old.rec)
+	versions := w.versions
 	if versions == nil {
 		versions = eras{{spec: x.p, last: math.MaxUint64}}
 	}
 	for _, t := range x.explainedTransitions(versions) {
 		all := charges(ledger.Key{Kind: ledger.Step, Transition: t})
 		for _, c := range all {
-			version := x.counting(versions, t, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
-			a.takeBackOccurrence(version, occurrence{ref: StepRef{x.key, in.incarnation, c.Seq}, t: t, at: h.at(h.first).time, event: c.Happened})
+			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
 		}
 	}
 }
@@ -211,27 +199,6 @@ func (x excuser) deviating(p *specState) (list []model.Transition) {
 	return list
 }
 
-// counting returns the first version from a step on that still counts a transition. If none does, as after a split, it returns the
-// version of that step.
-func (x excuser) counting(versions eras, t model.Transition, seq uint64) SpecKey {
-	later := versions[slices.IndexFunc(versions, func(e era) bool { return seq <= e.last }):]
-	for _, e := range later {
-		if x.counts(e.spec, t) {
-			return e.spec.key
-		}
-	}
-	return later[0].spec.key
-}
-
-// counts reports whether a version has a deviating step with a transition that is not withdrawn.
-func (x excuser) counts(p *specState, t model.Transition) bool {
-	if p.retired {
-		return x.ledger.Stands(retiredStepKey(p.key, t))
-	}
-	d, listed := p.deviations.Get(&deviation{t: t})
-	return listed && d.count > 0
-}
-
 func (x excuser) deviationID(k ledger.Key) string {
 	k.Namespace, k.Spec = x.key.Namespace, x.p.key.Name
 	return k.ID()
@@ -265,11 +232,11 @@ func (x excuser) recount() {
 
 // withdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
 func (x excuser) withdrawDeadlines(rec *record) {
-	in, h, a := x.in, &x.in.history, x.adopter(rec)
+	in, h, w := x.in, &x.in.history, x.withdrawal(rec)
 	withdraw := func(findings []*typesv1.Finding) {
 		for _, f := range findings {
 			if x.mayHaveMet(f) {
-				in.keep(a.takeBackFinding(f))
+				in.keep(w.takeBackFinding(f, false))
 				x.excusesDeadline(f)
 			}
 		}
@@ -277,13 +244,13 @@ func (x excuser) withdrawDeadlines(rec *record) {
 	for seq := h.first; h.has(seq); seq++ {
 		st := h.at(seq)
 		if st.idled() && x.excusesIdling(seq, x.p.idleDueAfter(st)) {
-			in.keep(a.takeBackTimeout(x.p, seq))
+			in.keep(w.takeBackTimeout(x.p, seq))
 			in.timedOut = flagIf(in.timedOut != seq, in.timedOut)
 		}
 		withdraw(st.findings.List())
 	}
 	withdraw(x.p.ruleSet.Reported(in.rules)) // their steps have left the history
-	if len(a.withdrawn) > 0 {
+	if len(w.withdrawn) > 0 {
 		in.saved = slices.DeleteFunc(slices.Clone(in.saved), func(old *statev1.SavedState) bool { return anyOverdue(old.Rules) })
 	}
 }

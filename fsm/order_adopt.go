@@ -2,18 +2,13 @@ package fsm
 
 import (
 	"cmp"
-	"math/bits"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -23,7 +18,8 @@ import (
 // adopt makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
 // addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
 func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
-	a := adopter{judge: &s.judge, revision: v, key: rec.key, was: rec.live, now: v.best.rec.live}
+	a := adopter{withdrawal: s.withdrawalOf(rec, v.p, v.missing), base: v.base, old: v.old, best: v.best, was: rec.live, now: v.best.rec.live}
+	a.state = a.now.state
 	for _, e := range v.best.events {
 		a.withdrawStep(e.bridge)
 		a.withdrawStep(e.seq)
@@ -35,7 +31,8 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 		a.countStep(e.seq)
 	}
 	a.countFindings()
-	a.countPassed()
+	v.best.signs.AddTo(v.p.ruleCounts)
+	a.correctPassed(v.old.passed, v.best.passed)
 	for seq := v.base.Seq + 1; seq <= a.now.seq; seq++ {
 		a.compareTimeouts(seq)
 		a.noteRevision(seq)
@@ -74,12 +71,11 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 
 // adopter counts the differences between an instance as it was and as it is now.
 type adopter struct {
-	*judge
-	*revision
-	key      Key
-	was, now *instance
-	// withdrawn has the steps of which a finding was withdrawn.
-	withdrawn []uint64
+	*withdrawal
+	// base, old and best are those of the revision.
+	base      *statev1.SavedState
+	old, best *replay
+	was, now  *instance
 }
 
 // sameRuling reports whether two steps count for the same transition, or the same deviation.
@@ -110,10 +106,10 @@ func (st *step) tallied() bool {
 }
 
 // judgedOccurrence is occurrenceAt with the transition that the verdict is about.
-func (a *adopter) judgedOccurrence(in *instance, seq uint64) occurrence {
-	o := a.occurrenceAt(a.p, a.key, in, seq)
+func (s *judge) judgedOccurrence(p *specState, key Key, in *instance, seq uint64) occurrence {
+	o := s.occurrenceAt(p, key, in, seq)
 	if o.judgement.GetCauseSeq() != 0 {
-		o.t = a.p.ledFrom(o.judgement.GetCauseState(), o.t)
+		o.t = p.ledFrom(o.judgement.GetCauseState(), o.t)
 	}
 	return o
 }
@@ -123,47 +119,6 @@ func (a *adopter) withdrawStep(seq uint64) {
 	if a.was.history.has(seq) && !a.unchanged(seq) {
 		a.takeBackStep(seq)
 	}
-}
-
-// takeBackStep takes back the old ruling of a step.
-func (a *adopter) takeBackStep(seq uint64) {
-	st := a.was.history.at(seq)
-	if st.tallied() {
-		a.untally(a.p, *st.t, st.time)
-	}
-	if st.verdict == typesv1.Verdict_VERDICT_OK {
-		return
-	}
-	o, version := a.judgedOccurrence(a.was, seq), a.p.key
-	version.Version = st.judgement.GetSpecVersion()
-	if a.p.forbids(st) {
-		a.activityOf(a.p.key).WithdrawnSteps++
-	}
-	a.takeBackOccurrence(version, o)
-}
-
-// takeBackOccurrence withdraws a step from the deviation of the version that has counted it.
-func (a *adopter) takeBackOccurrence(version SpecKey, o occurrence) {
-	seq := o.ref.Seq
-	a.withdrawDeviation(version, o)
-	if !o.origin.GetDeviates() {
-		a.impact.withdrawStep(a.was, seq, o.t)
-	}
-	a.withdrawn = append(a.withdrawn, seq)
-	a.reports.Add(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.ref.Proto(), State: a.now.state, Transition: transitionProto(o.t),
-		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: o.at,
-		Finding: a.withdrawal(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.t.Action}),
-	}, a.entry.now)
-}
-
-// withdrawal makes a finding say that the revision has withdrawn it, and returns it.
-func (v *revision) withdrawal(f *typesv1.Finding) *typesv1.Finding {
-	f.Withdrawn, f.Revised = true, true
-	if v.missing != "" && f.Kind != rules.Unchecked {
-		f.Reason, f.Text = rules.MissingStep, v.missing
-	}
-	return f
 }
 
 // countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
@@ -179,7 +134,7 @@ func (a *adopter) countStep(seq uint64) {
 		a.takePath(a.p, path)
 	}
 	if st.verdict != typesv1.Verdict_VERDICT_OK {
-		a.deviate(a.p, a.now, a.judgedOccurrence(a.now, seq))
+		a.deviate(a.p, a.now, a.judgedOccurrence(a.p, a.key, a.now, seq))
 	} else if isNew && st.kind != stepSetAside {
 		a.noteConformance(a.p, a.now, seq, conformance.OK)
 	}
@@ -205,25 +160,11 @@ func (a *adopter) withdrawFindings() {
 		if more {
 			return
 		}
-		f := proto.CloneOf(cmp.Or(a.was.storedFinding(n.fault), n.Finding)) // the stored one knows its version
-		a.takeFinding(a.versionOf(f), a.key, a.was, a.withdrawal(f), n.silent)
-		if f.Kind != rules.Unchecked {
-			a.withdrawn = append(a.withdrawn, f.Seq)
-		}
+		f := a.takeBackFinding(cmp.Or(a.was.storedFinding(n.fault), n.Finding), n.silent) // the stored one knows its version
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
 			a.keepWithdrawn(f)
 		}
 	})
-}
-
-// versionOf returns the version that has counted a stored finding.
-func (a *adopter) versionOf(f *typesv1.Finding) *specState {
-	all := a.erasOf(a.old.rec)
-	if f.SpecVersion != 0 {
-		return all.version(f.SpecVersion, a.p)
-	}
-	p, _ := all.at(f.Seq, a.p, nil)
-	return p
 }
 
 // keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
@@ -253,29 +194,6 @@ func (a *adopter) countFindings() {
 	})
 }
 
-// countPassed corrects how often each rule was fulfilled.
-func (a *adopter) countPassed() {
-	var more [64]int
-	add := func(r *replay, sign int) {
-		for _, passed := range r.passed {
-			for ; passed != 0; passed &= passed - 1 {
-				more[bits.TrailingZeros64(passed)] += sign
-			}
-		}
-	}
-	add(a.best, 1)
-	add(a.old, -1)
-	a.best.signs.AddTo(a.p.ruleCounts)
-	for i, c := range a.p.ruleCounts {
-		if more[i] > 0 {
-			c.Passed += uint64(more[i])
-			a.ruleActivityOf(a.p.key, a.p.definition.Rules[i].Name).Passed += uint64(more[i])
-		} else if more[i] < 0 {
-			c.Passed, c.PassedWithdrawn = debt.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
-		}
-	}
-}
-
 // compareTimeouts withdraws and reports the transition timeout after a step.
 func (a *adopter) compareTimeouts(seq uint64) {
 	if !a.now.history.has(seq) {
@@ -300,18 +218,6 @@ func (a *adopter) compareTimeouts(seq uint64) {
 // idleDueAfter returns when the transition timeout after a step ends.
 func (p *specState) idleDueAfter(st *step) int64 {
 	return min(cmp.Or(st.idleSince(), st.time)+st.doubt(), st.time) + p.rules.timeout
-}
-
-// takeBackTimeout takes back the transition timeout that a version has reported after a step, and returns the withdrawal.
-func (a *adopter) takeBackTimeout(p *specState, seq uint64) *typesv1.Finding {
-	old := a.was.history.at(seq)
-	f := &typesv1.Finding{
-		Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To},
-		Within: durationpb.New(time.Duration(p.rules.timeout)), Deadline: timestamppb.New(time.Unix(0, p.idleDueAfter(old))),
-	}
-	a.countFinding(p.key, a.withdrawal(f))
-	a.reportFinding(p, a.key, a.was, f)
-	return f
 }
 
 // noteRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.

@@ -3,18 +3,15 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// firstReading takes back what was counted for an instance that a second reading replaces, as far as its history tells. To the counts,
-// that is a revision which leaves no step.
+// firstReading takes back what was counted for an instance that a second reading replaces, as far as its history tells.
 type firstReading struct {
-	adopter
+	*withdrawal
 	// timed is set if the second reading has event times. Without them it proves nothing about missed deadlines, so these stay.
 	timed bool
 	// unchecked has the rules for which a step was found unchecked. Only the first such step was reported.
@@ -24,14 +21,10 @@ type firstReading struct {
 // withdrawFirstReading withdraws the steps and findings of the instance that a step is about to replace.
 func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	in := rec.live
-	r := firstReading{timed: c.GetEventTime() != 0}
-	r.adopter = adopter{
-		judge: s, key: rec.key, was: in, now: &instance{state: in.state, spec: in.spec},
-		revision: &revision{p: s.spec(in.spec), old: &replay{rec: rec}, best: &replay{}},
-	}
-	steps, versions := in.history.upTo(in.latest(), in.history.len()), s.erasOf(rec)
+	r := firstReading{withdrawal: s.withdrawalOf(rec, s.spec(in.spec), ""), timed: c.GetEventTime() != 0}
+	steps := in.history.upTo(in.latest(), in.history.len())
 	for _, seq := range steps {
-		version, run := versions.at(seq, r.p, in.trail)
+		version, run := r.versions.at(seq, r.p, in.trail)
 		r.withdrawVerdict(seq)
 		r.withdrawViolations(version, run, seq)
 		r.withdrawRules(seq)
@@ -42,15 +35,16 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	if r.whole() {
 		r.withdrawPassed(steps)
 	}
-	r.countDoubts()
+	s.countDoubt(rec.key, in, ledger.OrderUnknown, in.orderUnknown, false)
+	s.countDoubt(rec.key, in, ledger.LacksStep, in.possible.GetExcused(), false)
 }
 
 // whole reports whether the history has all steps, and one version has judged them.
-func (r *firstReading) whole() bool { return r.was.history.has(1) && r.was.migrated == 0 }
+func (r *firstReading) whole() bool { return r.counted.history.has(1) && r.counted.migrated == 0 }
 
 func (r *firstReading) withdrawVerdict(seq uint64) {
-	if r.was.history.at(seq).verdict == typesv1.Verdict_VERDICT_PENDING {
-		r.awaiting.Delete(&awaitingStep{ref: StepRef{r.key, r.was.incarnation, seq}})
+	if r.counted.history.at(seq).verdict == typesv1.Verdict_VERDICT_PENDING {
+		r.awaiting.Delete(&awaitingStep{ref: StepRef{r.key, r.counted.incarnation, seq}})
 		return
 	}
 	r.takeBackStep(seq)
@@ -61,24 +55,24 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 	if run == nil {
 		return
 	}
-	st := r.was.history.at(seq)
+	st := r.counted.history.at(seq)
 	for _, v := range run.violations {
 		switch {
 		case v.record.GetSeq() != seq:
 		case v.record.GetWhileLearning():
-			r.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.was.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
-			r.impact.withdrawStep(r.was, seq, *st.t)
+			r.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.counted.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
+			r.impact.withdrawStep(r.counted, seq, *st.t)
 		case st.verdict == typesv1.Verdict_VERDICT_OK && !st.origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.key.Name, Version: version.key.Version, Kind: ledger.Step, Transition: *st.t}
 			r.ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
-			r.impact.withdrawStep(r.was, seq, *st.t)
+			r.impact.withdrawStep(r.counted, seq, *st.t)
 		}
 	}
 }
 
 // withdrawRules takes back what rules and the timeouts of states have found at a step.
 func (r *firstReading) withdrawRules(seq uint64) {
-	for _, f := range r.was.history.at(seq).findings.List() {
+	for _, f := range r.counted.history.at(seq).findings.List() {
 		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
 		if f.Withdrawn || standsForFinding(f) || isDeadline && !r.timed {
 			continue
@@ -90,9 +84,7 @@ func (r *firstReading) withdrawRules(seq uint64) {
 				r.unchecked = append(r.unchecked, f.Rule)
 			}
 		}
-		f = proto.CloneOf(f)
-		f.Withdrawn, f.Revised = true, true
-		r.takeFinding(r.versionOf(f), r.key, r.was, f, silent)
+		r.takeBackFinding(f, silent)
 	}
 }
 
@@ -102,12 +94,13 @@ func (r *firstReading) withdrawPassed(steps []uint64) {
 		return
 	}
 	var state *statev1.RuleState
+	var passed []uint64
 	for _, seq := range steps {
-		st := r.was.history.at(seq)
-		seen := r.ruleStep(r.p, r.was, seq, &request{given: st.given, arrived: st.time, sourced: true})
+		st := r.counted.history.at(seq)
+		seen := r.ruleStep(r.p, r.counted, seq, &request{given: st.given, arrived: st.time, sourced: true})
 		res := r.p.ruleSet.Check(state, &seen)
 		state = res.State
-		r.old.passed = append(r.old.passed, res.Passed)
+		passed = append(passed, res.Passed)
 	}
-	r.countPassed()
+	r.correctPassed(passed, nil)
 }
