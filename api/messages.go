@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,6 +32,10 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m.OrderUnknown, m.LacksStep = v.OrderUnknown, v.LacksStep
 	for _, step := range v.MissingSteps() {
 		m.MissingSteps = append(m.MissingSteps, &spexv1.MissingStep{Action: step.Action, Reason: step.Reason, EventTime: timeOf(step.EventTime)})
+	}
+	m.PossibleDeviations, m.NotChecked = v.PossibleDeviations(), &spexv1.NotChecked{}
+	for _, d := range v.NotChecked() {
+		m.NotChecked.Reasons = append(m.NotChecked.Reasons, &spexv1.Doubt{Kind: d.Kind, Label: d.Label, Text: d.Text})
 	}
 	expected := v.Expected()
 	for _, e := range expected[:min(len(expected), maxExpected)] {
@@ -120,6 +125,9 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 		m.Conformance, m.Explanation = conformance.Of(conformance.Facts{Proven: true}), r.GetJoint().GetExplanation()
 	case typesv1.ReportKind_REPORT_KIND_LOST_STEP:
 		m.Explanation = explainLost(r.GetTransition(), m.LossReason)
+	case ledger.Possible:
+		m.Possible = possible.InWords(m.Spec, r.GetPossible())
+		m.Explanation = possible.Sentence(m.Possible)
 	}
 	return m
 }

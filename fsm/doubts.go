@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
@@ -32,6 +33,9 @@ const (
 	doubtsRestored
 )
 
+// unnamedDoubts has the flag for each kind of doubt that was counted without a name.
+var unnamedDoubts = map[ledger.Outcome]uint64{ledger.OrderUnknown: doubtsOrder, ledger.LacksStep: doubtsExcused}
+
 // lumped returns doubts that the instances of many classes can share.
 func (d doubts) lumped() doubts {
 	d.unchecked = flagIf(d.unchecked != 0, math.MaxUint64)
@@ -40,8 +44,12 @@ func (d doubts) lumped() doubts {
 
 // doubtsOf returns the doubts about an instance of p.
 func (p *specState) doubtsOf(in *instance) doubts {
-	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.orderUnknown, doubtsOrder)}
-	d.flags |= flagIf(in.possible.GetExcused(), doubtsExcused) | flagIf(in.missing.Has(lack.Restore), doubtsRestored)
+	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(lack.Restore), doubtsRestored)}
+	for _, one := range in.suspicions() {
+		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
+			d.flags |= unnamedDoubts[possible.DoubtOf(one)]
+		}
+	}
 	impossible := in.rules.GetImpossibleSeq() != 0
 	if (d.unchecked != 0 || impossible) && p.isFinal(in.state) {
 		d.unchecked, impossible = p.doubtsAtTheEnd(in)

@@ -73,7 +73,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 func (s *Shard) eraseRecord(rec *record) {
 	if in := rec.live; in != nil {
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
-		s.impact.noteEnd(in, impact.Erased)
+		s.noteEnd(rec, impact.Erased)
 		s.live--
 	}
 	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.level)

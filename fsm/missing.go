@@ -91,7 +91,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 		return
 	}
 	p := m.spec(in.spec)
-	missing := p.missingStep(in, c, reason, arrived)
+	missing := p.missingStep(in, c, reason, arrived, m.closeness(p))
 	if in.missing.Find(missing) >= 0 {
 		return
 	}
@@ -232,7 +232,7 @@ func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 }
 
 // missingStep returns the mark for a step of an instance.
-func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
+func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64, near closeness) *statev1.MissingStep {
 	m := newMissingStep(c, reason, arrived)
 	m.Seq = in.seq
 	m.MayLower = p.ruleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || p.hasNegativeAmounts(in)
@@ -252,7 +252,11 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
 			m.Until = arrived
 		}
-		for st := range in.closeTo(&step{time: arrived, given: givenBy(c)}, in.seq) {
+		lost := step{time: arrived, given: givenBy(c)}
+		if near.sourcesApart {
+			lost.evidence = evidenceOf(c, &request{given: lost.given, arrived: arrived}, arrived)
+		}
+		for st := range in.closeTo(&lost, in.seq, near) {
 			m.From = min(m.From, st.happened())
 		}
 	}
@@ -339,7 +343,7 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 	if !m.active() || !p.mayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived)
+	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived, m.closeness(p))
 	in.missing = append(slices.Clip(marks), late)
 	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks

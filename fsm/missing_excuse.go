@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
-	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -50,6 +50,11 @@ func (st *step) hasExcuse(ofTimeout bool) bool {
 // isExcuse reports whether a finding stands for an unchecked transition or timeout.
 func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
 
+// isForMissingStep reports whether a missing step has left a finding unchecked.
+func isForMissingStep(f *typesv1.Finding) bool {
+	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
+}
+
 // standsForFinding reports whether excuser.excuse has made a finding. Only its instance is counted.
 func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
 
@@ -89,7 +94,7 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 
 // lacks returns what the rules lack at a step of the history. A mark that names the action comes first.
 func (x excuser) lacks(seq uint64) *rules.Lacks {
-	missing, possible := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
+	missing, mayHave := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
 		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
 			if len(m.Actions) > 0 {
@@ -104,7 +109,7 @@ func (x excuser) lacks(seq uint64) *rules.Lacks {
 			if slices.Contains(m.Actions, action) {
 				return m
 			}
-			if len(m.Actions) == 0 && slices.Contains(possible, action) {
+			if len(m.Actions) == 0 && slices.Contains(mayHave, action) {
 				unnamed = m
 			}
 		}
@@ -188,18 +193,27 @@ func (x excuser) pass(seq uint64, c lack.Crossing) {
 	t := x.in.history.at(seq).t
 	x.in.possible = c.After(x.in.possible, t.To)
 	if c.Explains() {
-		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action})
+		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(*t, seq))
 	}
 }
 
-// excuse notes that a finding is unchecked: in the history, at the instance, and for its first one in the ledger.
-func (x excuser) excuse(f *typesv1.Finding) {
-	in := x.in
-	in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
-	if x.replaying == nil {
-		x.countDoubt(x.key, in, ledger.LacksStep, in.possible.GetExcused(), true)
+// excuse notes that a finding is unchecked: in the history, and as a possible deviation of the instance.
+func (x excuser) excuse(f *typesv1.Finding, name *possible.Deviation) {
+	reason := x.in.missing.Reason()
+	x.in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: reason, Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
+	x.suspect(name, reason, true)
+}
+
+// suspectRule names the rule of an unchecked finding as possibly broken, if it is in a set of rules.Result.Suspected.
+func (x excuser) suspectRule(f *typesv1.Finding, suspected uint64) {
+	if suspected&(1<<x.p.ruleSet.Index(f.Rule)) == 0 {
+		return
 	}
-	in.editPossible().Excused = true
+	reason := x.in.missing.Reason()
+	if f.Reason == rules.MissingStep {
+		reason = f.Text
+	}
+	x.suspect(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, reason, false)
 }
 
 // editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
@@ -259,7 +273,7 @@ func (x excuser) excusesDeadline(f *typesv1.Finding) bool {
 	if x.in.rules != nil && !x.stands(rules.Overdue, f.Rule) {
 		x.in.rules.Late &^= 1 << uint(x.p.ruleSet.Index(f.Rule))
 	}
-	x.excuse(f)
+	x.excuse(f, possible.OfFinding(f))
 	return true
 }
 
@@ -290,7 +304,7 @@ func (x excuser) excusesIdling(seq uint64, due int64) bool {
 	if x.in.rules != nil && seq == x.in.latest() {
 		x.in.rules.IdleDue = 0
 	}
-	x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action, Key: []string{t.To}})
+	x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action, Key: []string{t.To}}, possible.OfTimeout(t.To, seq))
 	return true
 }
 

@@ -199,8 +199,10 @@ func (r *rental) outcome() string {
 func (r *rental) counted(why ledger.Outcome) bool {
 	entries, _ := r.shard.Ledger("default", "")
 	for _, e := range entries {
-		if e.Key == ledger.OutcomeKey("default", "rental", "", why) {
-			return e.Count != e.Withdrawn
+		_, doubt := e.Fault()
+		ofDoubt := e.Key == ledger.OutcomeKey("default", "rental", "", why) || e.Kind == ledger.Possible && doubt == why
+		if ofDoubt && e.Count != e.Withdrawn {
+			return true
 		}
 	}
 	return false

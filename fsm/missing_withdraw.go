@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -107,7 +108,7 @@ func (x excuser) withdrawBroken(w *withdrawal, seq uint64) {
 		st := *h.at(seq)
 		st.findings = findingsOf(slices.DeleteFunc(slices.Clone(st.findings.List()), func(o *typesv1.Finding) bool { return o == f }))
 		h.set(seq, st)
-		x.excuse(f)
+		x.excuse(f, possible.OfFinding(f))
 	}
 }
 
@@ -131,12 +132,13 @@ func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 	if !x.anyForgotten(m) {
 		return
 	}
-	charges := func(k ledger.Key) []*statev1.Charge {
+	charges := func(k ledger.Key, name *possible.Deviation) []*statev1.Charge {
 		id := x.deviationID(k)
 		if !x.forgotten(impact.Find(in.involved, id), m) {
 			return nil
 		}
-		x.excuse(&typesv1.Finding{})
+		name.Seqs = []uint64{impact.Find(in.involved, id).Charges[0].Seq}
+		x.excuse(&typesv1.Finding{}, name)
 		in.involved = impact.Unfold(in.involved, id, maxForgotten)
 		return impact.Find(in.involved, id).Charges
 	}
@@ -145,7 +147,7 @@ func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 		if x.stands(rules.Broken, rule) || !x.p.ruleSet.Explained(f, x.lacks(h.first)) {
 			continue
 		}
-		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}) {
+		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
 			f.Seq = c.Seq
 			w.takeBackFinding(f, false)
 		}
@@ -155,7 +157,7 @@ func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 		versions = eras{{spec: x.p, last: math.MaxUint64}}
 	}
 	for _, t := range x.explainedTransitions(versions) {
-		all := charges(ledger.Key{Kind: ledger.Step, Transition: t})
+		all := charges(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
 		for _, c := range all {
 			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
 		}

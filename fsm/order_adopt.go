@@ -9,7 +9,6 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -39,7 +38,10 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	}
 	a.compareTimeouts(v.base.LastSeq)
 	a.reportRun()
-	a.countDoubts()
+	if s.level >= feature.Possible {
+		a.keepUnnamed()
+	}
+	s.countSuspicions(a.key, a.now, a.was.suspicions(), a.now.suspicions())
 	a.now.noteImpossible(a.was.rules.GetImpossibleSeq())
 
 	for _, d := range a.now.rules.GetDeadlines() {
@@ -265,22 +267,5 @@ func (a *adopter) reportRun() {
 		if seq > a.base.Seq && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
 			a.reportViolations(a.p, a.key, a.now, []*violation{v})
 		}
-	}
-}
-
-// countDoubts counts an instance as not checked while it does not follow the order by time, and while a missing step excuses it.
-func (a *adopter) countDoubts() {
-	a.countDoubt(a.key, a.now, ledger.OrderUnknown, a.was.orderUnknown, a.now.orderUnknown)
-	a.countDoubt(a.key, a.now, ledger.LacksStep, a.was.possible.GetExcused(), a.now.possible.GetExcused())
-}
-
-// countDoubt counts that an instance has become unchecked for a reason, or takes that back.
-func (s *judge) countDoubt(key Key, in *instance, why ledger.Outcome, was, is bool) {
-	k := ledger.OutcomeKey(key.Namespace, in.spec.Name, "", why)
-	switch {
-	case is && !was:
-		s.ledger.Drop(k, s.entry.now, &statev1.ReportRecord{Time: s.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
-	case was && !is:
-		s.ledger.Mend(k, 1)
 	}
 }

@@ -136,6 +136,9 @@ func tellCounts(s *scenario, m *Shard, key SpecKey) {
 		what := lowerName(e.Kind, "REPORT_KIND_")
 		if why, dropped := e.Outcome(); e.Key == ledger.OrderUnknownKey(key.Namespace, key.Name) {
 			what = "order unknown"
+		} else if e.Kind == ledger.Possible {
+			fault, doubt := e.Fault()
+			what = fmt.Sprintf("possibly, by %s, %s %s%s", doubt, fault.KindName(), fault.Rule, fault.Transition.Action)
 		} else if why == ledger.TooLate {
 			what = "too late"
 		} else if why == ledger.DataDiffers {

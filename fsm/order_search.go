@@ -47,6 +47,7 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 		return nil
 	}
 	o.tryMoments()
+	plain := *o
 	o.tryDoubts()
 	byTime := *o
 	o.tryClocks()
@@ -55,6 +56,9 @@ func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64
 	}
 	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil
+	}
+	if s.entry.level >= feature.Possible {
+		o.nameAvoided(plain)
 	}
 	return &o.revision
 }

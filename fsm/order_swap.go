@@ -11,7 +11,7 @@ import (
 )
 
 // The times of close steps of different processes prove no order. If an instance is correct with such steps swapped, it follows
-// that order, and counts as unchecked.
+// that order, and has a possible deviation.
 
 const (
 	// maxSwaps bounds the orders with swapped steps that one revision tries.
@@ -20,20 +20,11 @@ const (
 	maxClose = 16
 )
 
-// isCloseTo reports whether two steps are of different processes, and their times prove no order.
-func (st *step) isCloseTo(o *step) bool {
-	if st.happened() == 0 || o.happened() == 0 || !timeline.Close(st.happened(), o.happened()) {
-		return false
-	}
-	oneClock := st.database != 0 && st.database == o.database
-	return !oneClock && !st.stamp.SameProcess(o.stamp)
-}
-
 // closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
-func (in *instance) closeTo(next *step, seq uint64) iter.Seq2[*step, uint64] {
+func (in *instance) closeTo(next *step, seq uint64, c closeness) iter.Seq2[*step, uint64] {
 	return func(yield func(*step, uint64) bool) {
 		for n := seq; n > 1 && in.history.has(n) && seq-n < maxClose; n-- {
-			if st := in.history.at(n); st.isCloseTo(next) && !yield(st, n) {
+			if st := in.history.at(n); st.isCloseTo(next, c) && !yield(st, n) {
 				return
 			}
 		}
@@ -42,10 +33,10 @@ func (in *instance) closeTo(next *step, seq uint64) iter.Seq2[*step, uint64] {
 
 // firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
 // faulty, the steps before it count too, since their order may be to blame.
-func (in *instance) firstThatMaySwap(faulty bool) uint64 {
+func (in *instance) firstThatMaySwap(faulty bool, c closeness) uint64 {
 	h, first := &in.history, in.seq
 	for seq := in.seq; h.has(seq) && h.at(seq).passable() && in.seq-seq < maxClose; seq-- {
-		for _, n := range in.closeTo(h.at(seq), seq-1) {
+		for _, n := range in.closeTo(h.at(seq), seq-1, c) {
 			if n < first && len(in.bases(n)) > 0 {
 				first = n
 			}
@@ -137,7 +128,7 @@ func (w *swapSearch) meetDeadline(list []int, f noted) []int {
 // maySwap is timeline.Swappable.
 func (w *swapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
-	return h.at(a.Seq).isCloseTo(h.at(b.Seq)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.closeness(w.p)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether there is another order at all.

@@ -35,8 +35,7 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	if r.whole() {
 		r.withdrawPassed(steps)
 	}
-	s.countDoubt(rec.key, in, ledger.OrderUnknown, in.orderUnknown, false)
-	s.countDoubt(rec.key, in, ledger.LacksStep, in.possible.GetExcused(), false)
+	s.countSuspicions(rec.key, in, in.suspicions(), nil)
 }
 
 // whole reports whether the history has all steps, and one version has judged them.

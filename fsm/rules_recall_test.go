@@ -131,9 +131,9 @@ func TestARestoreKeepsPreviousValuesAndKeys(t *testing.T) {
 	playRentals(t, FeatureLevel, []rentalCase{
 		{name: "a right balance", file: "purse", script: opened + "move; put data=n:1,b:11"},
 		{name: "a wrong balance", file: "purse", script: opened + "move; put data=n:1,b:99", want: "adds"},
-		{name: "a lost step may explain it", file: "purse", script: opened + "restore; put data=n:1,b:99", want: "(lacks)"},
+		{name: "a lost step may explain it", file: "purse", script: opened + "restore; put data=n:1,b:99", want: "(lacks) (excused)"},
 		{name: "but not the next", file: "purse", script: opened + "restore; note; note data=b:5; put data=n:1,b:99", want: "adds (lacks)"},
 		{name: "an open review", file: "review", script: asked + "move; sign", want: "all"},
-		{name: "a lost step may have closed it", file: "review", script: asked + "restore; sign", want: "(lacks)"},
+		{name: "a lost step may have closed it", file: "review", script: asked + "restore; sign", want: "(lacks) (excused)"},
 	})
 }

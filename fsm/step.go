@@ -113,6 +113,16 @@ type StepView struct {
 	Late, ToldTwice bool
 	// Revision is nil unless the step was judged again, with another result.
 	Revision *typesv1.Revision
+	// possible is a pointer so that views can be compared.
+	possible *[]*typesv1.PossibleDeviation
+}
+
+// PossibleDeviations lists those of the instance that name the step, in words.
+func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
+	if s.possible == nil {
+		return nil
+	}
+	return *s.possible
 }
 
 // Step returns the step with the sequence number, if it is kept.
@@ -129,6 +139,9 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	s.Stamp = st.stamp
 	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
+	if own := v.suspicions.At(seq); len(own) > 0 {
+		s.possible = new(own.InWords(v.Spec.Name))
+	}
 	if r := st.rare; r.GetRevisedTime() != 0 {
 		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
 	}

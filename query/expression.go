@@ -77,6 +77,8 @@ type Instance struct {
 	LacksStep bool
 	// ImpossibleTime is set if a step has opened or closed a deadline with an event time that cannot be true.
 	ImpossibleTime bool
+	// PossibleDeviations has the ids of the lines of its possible deviations.
+	PossibleDeviations []string
 }
 
 // variable is a name that expressions can use.
@@ -111,6 +113,7 @@ var variables = []variable{
 	{"unchecked_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.UncheckedRules) }},
 	{"order_unknown", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OrderUnknown) }},
 	{"lacks_step", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.LacksStep) }},
+	{"possible_deviations", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.PossibleDeviations) }},
 	{"impossible_time", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.ImpossibleTime) }},
 	{"lost", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Lost) }},
 	{"off_model", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OffModel) }},
@@ -126,7 +129,7 @@ const inDays = "a duration in days"
 var levels = map[string]uint32{
 	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
 	"order_unknown": feature.Order, "impossible_time": feature.Accounts, "lacks_step": feature.MissingSteps,
-	inDays: feature.SelectByDays,
+	"possible_deviations": feature.Possible, inDays: feature.SelectByDays,
 }
 
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }

@@ -159,6 +159,10 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 	if happened.IsZero() {
 		happened = c.UpdatedAt
 	}
+	var possible []string
+	for _, d := range c.PossibleDeviations() {
+		possible = append(possible, d.GetId())
+	}
 	return &Instance{
 		ID: c.Key.ID, Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Seq: c.Seq, Meta: c.Meta,
 		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: max(0, now.Sub(c.UpdatedAt)),
@@ -166,6 +170,6 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 		OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
 		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
 		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
-		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep,
+		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep, PossibleDeviations: possible,
 	}
 }

@@ -18,7 +18,8 @@ import (
 	"github.com/spexio/spex/webhook/digest"
 )
 
-// Refused and dropped steps have no reports, so the sender reads their lines in the list of each namespace.
+// Refused and dropped steps have no reports, and no report withdraws a possible deviation. So the sender reads their lines in the list of
+// each namespace.
 
 const (
 	// The pause between two readings is lossesEvery, or pausePerNamespace for each namespace if that is longer, up to settle.Longest.
@@ -118,7 +119,7 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		counts[line.GetId()] = max(counts[line.GetId()], line.GetCount())
 	}
 	for _, line := range list.GetBlindSpots() {
-		if !triage.IsLoss(line) {
+		if !triage.IsNews(line) {
 			continue
 		}
 		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) {

@@ -2,6 +2,7 @@ package digest
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/verdict/triage"
@@ -9,7 +10,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Loss is a line of the list of deviations about refused or dropped steps. Such steps have no reports.
+// Loss is a line of the list of deviations about refused or dropped steps, or a possible deviation.
 type Loss struct {
 	Namespace string
 	Line      *spexv1.BlindSpot
@@ -37,17 +38,24 @@ func (d *Digest) TakeLoss(l Loss, now time.Time) bool {
 	if l.Added == 0 && last.UnixNano() <= seen.LastTime {
 		return false
 	}
-	uncounted := line.GetCount() - min(line.GetCount(), seen.Count)
-	seen.Count += cmp.Or(l.Added, uncounted, 1)
-	seen.LastTime = max(seen.LastTime, last.UnixNano())
-	seen.LastInstance = line.GetExample().GetInstance()
-	t.FirstTime = cmp.Or(t.FirstTime, seen.LastTime)
-	t.Explanation = cut(line.GetText())
 	seen.DeviationId = t.GetRule()
 	var fixed int64
 	if line.GetState() == triage.Back {
 		fixed = line.GetTriage().GetTime().AsTime().UnixNano()
 	}
 	noteFixed(t, fixed)
+	seen.LastTime = max(seen.LastTime, last.UnixNano())
+	named := line.GetPossible() != nil && t.GetRule() != ""
+	if named && t.GetToldAt() != 0 && !d.rules.Resolves { // it is told once, but an alert would end without further messages
+		return true
+	}
+	if named {
+		seen.Finding = cut(line.GetPossible().GetTitle())
+	}
+	uncounted := line.GetCount() - min(line.GetCount(), seen.Count)
+	seen.Count += cmp.Or(l.Added, uncounted, 1)
+	seen.LastInstance = line.GetExample().GetInstance()
+	t.FirstTime = cmp.Or(t.FirstTime, seen.LastTime)
+	t.Explanation = cut(strings.TrimSpace(line.GetText() + " " + line.GetPossible().GetRemedy()))
 	return true
 }

@@ -5,9 +5,12 @@ import (
 	"strings"
 )
 
-// lossTitle is the title of a message about refused or dropped steps. A step of an unknown instance has no specification.
+// lossTitle is the title of a message about a possible deviation, or about refused or dropped steps. A step of an unknown instance has no
+// specification.
 func lossTitle(m *Message, spec string, show func(string) string) string {
 	switch {
+	case m.Possible != "":
+		return spec + ": possible deviation " + show(m.Possible)
 	case m.Spec != "":
 		return spec + ": steps were not checked"
 	case m.Namespace != "":

@@ -43,6 +43,8 @@ type Message struct {
 	// Deviation is its id in the list of deviations, and Back is set if it has happened again after it was fixed.
 	Deviation string `json:"deviation,omitempty"`
 	Back      bool   `json:"back,omitempty"`
+	// Possible is the title of a possible deviation, in a message of the kind not_checked.
+	Possible string `json:"possible,omitempty"`
 	// Transition is the step that deviates, and State the one in which instances stay for too long. Both are absent
 	// if the message is about several steps or states.
 	Transition *Transition `json:"transition,omitempty"`
@@ -139,7 +141,7 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 		out.Transition, out.Explanation = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}, t.GetExplanation()
 	}
 	if t.GetKind() == digest.NotChecked {
-		out.Rule, out.Explanation = "", t.GetExplanation()
+		out.Rule, out.Explanation, out.Possible = "", t.GetExplanation(), seen.GetFinding()
 	}
 	out.console = s.Console
 	out.Link, out.Command = link(out), command(out)

@@ -56,12 +56,14 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 	if !complete {
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
 	}
-	var listed []*ledger.Entry
+	var listed, possible []*ledger.Entry
 	accounts := triage.Accounts{}
 	refusalsSettled := now.Add(-settle.ForRefusals(catalog.Settings().SettleTime))
 	for _, e := range entries {
 		switch _, isOutcome := e.Outcome(); {
-		case isOutcome && e.Count > 0 && (Decisions{catalog}).DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last)):
+		case (isOutcome || e.Kind == ledger.Possible) && isOfDeleted(catalog, e):
+		case e.Kind == ledger.Possible:
+			possible = append(possible, e)
 		case isOutcome:
 			accounts.Take(e)
 			if part := triage.OutcomePart(e, refusalsSettled); part != nil {
@@ -81,6 +83,8 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 			})
 		}
 	}
+	settled := now.Add(-catalog.Settings().WithDefaults().SettleTime)
+	resp.BlindSpots = append(resp.BlindSpots, triage.PossibleParts(possible, settled, most)...)
 	resp.Accounts = accounts.Sorted()
 	r.addParts(catalog, resp, r.withExamples(listed), most)
 	r.countSteps(catalog, resp, now)
@@ -93,6 +97,11 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 	}
 	resp.Checked = slices.AppendSeq(leftOut.checked(catalog), maps.Values(r.checked))
 	return resp
+}
+
+// isOfDeleted reports whether the specification of an entry without a version was deleted after all that the entry has counted.
+func isOfDeleted(catalog *fsm.Catalog, e *ledger.Entry) bool {
+	return e.Count > 0 && Decisions{catalog}.DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last))
 }
 
 // isVoidAndDeleted reports whether all findings of an entry are withdrawn, and its version is deleted. The time of such an entry would

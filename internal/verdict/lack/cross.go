@@ -40,8 +40,12 @@ func (c Crossing) Explains() bool { return len(c.To) > 0 }
 // After returns the possibilities after a step that has led to a state, or nil if there are none. old is those before.
 func (c Crossing) After(old *statev1.Possibilities, state string) *statev1.Possibilities {
 	others := slices.DeleteFunc(union(c.states), func(s string) bool { return s == state })
-	next := &statev1.Possibilities{States: others, Actions: union(old.GetActions(), c.actions), Excused: old.GetExcused(), Unplaced: old.GetUnplaced()}
-	if len(next.States)+len(next.Actions) == 0 && !next.Excused && !next.Unplaced {
+	next := &statev1.Possibilities{
+		States: others, Actions: union(old.GetActions(), c.actions),
+		Excused: old.GetExcused(), Unplaced: old.GetUnplaced(), Deviations: old.GetDeviations(), Resynced: old.GetResynced(),
+	}
+	flagged := next.Excused || next.Unplaced || next.Resynced
+	if len(next.States)+len(next.Actions)+len(next.Deviations) == 0 && !flagged {
 		return nil
 	}
 	return next

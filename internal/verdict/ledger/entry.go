@@ -18,6 +18,7 @@ const (
 	Broken    = typesv1.ReportKind_REPORT_KIND_RULE_BROKEN
 	Overdue   = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
 	Unchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
+	Possible  = typesv1.ReportKind_REPORT_KIND_POSSIBLE_DEVIATION
 )
 
 // ExistingRows is the reason in the key of a rule that the steps of a past have broken.
@@ -35,7 +36,7 @@ type Key struct {
 	// Transition has only the action of a lost step, and only the state of a timeout, as From.
 	Transition model.Transition
 	Rule       string
-	// Reason is why a step was lost, why a rule was not checked, ExistingRows, or an Outcome.
+	// Reason is why a step was lost, why a rule was not checked, ExistingRows, an Outcome, or that of PossibleKey.
 	Reason int32
 	// Reporter is who has sent the records and requests of an Outcome.
 	Reporter string
@@ -102,6 +103,8 @@ type Entry struct {
 	Runs []*statev1.RunCount
 	// Awaited has the oldest step first.
 	Awaited []Awaited
+	// Gone counts the instances of a possible deviation that no longer exist.
+	Gone uint64
 
 	// earlierHappened is a time after which none of the findings happened that have left Recent; 0 if none was noted.
 	earlierHappened int64
@@ -158,6 +161,7 @@ func (e Entry) plus(o Entry) *Entry {
 		e.earlierHappened, o.dated = max(e.earlierBound(), o.earlierBound()), true
 	}
 	e.Count, e.Withdrawn, e.Last = e.Count+o.Count, e.Withdrawn+o.Withdrawn, max(e.Last, o.Last)
+	e.Gone += o.Gone
 	e.Detail, e.Runs = cmp.Or(o.Detail, e.Detail), slices.Concat(e.Runs, o.Runs)
 	e.Conformance = conformance.Worse(e.Conformance, o.Conformance)
 	if e.First == nil || o.First != nil && o.First.GetTime() < e.First.GetTime() {
@@ -170,7 +174,7 @@ func (e Entry) plus(o Entry) *Entry {
 	}
 	e.Recent = slices.Concat(o.Recent, e.Recent)
 	slices.SortStableFunc(e.Recent, func(a, b *statev1.ReportRecord) int { return cmp.Compare(b.GetTime(), a.GetTime()) })
-	if e.Withdrawn > 0 {
+	if e.Withdrawn > 0 && e.Kind != Possible {
 		e.withdraw()
 	}
 	var kept [2]int
@@ -258,6 +262,7 @@ func (e *Entry) Record() *statev1.Record {
 		Spec: &statev1.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, Kind: e.Kind, Rule: e.Rule, Reason: e.Reason,
 		Count: e.Count, Withdrawn: e.Withdrawn, LastTime: e.Last, Conformance: e.Conformance, First: e.First, Recent: e.Recent, Course: e.Course.Flat(),
 		EarlierHappened: e.earlierHappened, Reporter: e.Reporter, Detail: e.Detail, Runs: e.Runs, Awaited: flatAwaited(e.Awaited),
+		Gone: e.Gone,
 	}
 	if t := e.Transition; t != (model.Transition{}) {
 		r.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
@@ -274,6 +279,6 @@ func EntryOf(r *statev1.LedgerRecord) Entry {
 		},
 		Count: r.GetCount(), Withdrawn: r.GetWithdrawn(), Last: r.GetLastTime(), Conformance: r.GetConformance(),
 		First: r.GetFirst(), Recent: r.GetRecent(), Course: CourseOf(r.GetCourse()), earlierHappened: r.GetEarlierHappened(),
-		Detail: r.GetDetail(), Runs: r.GetRuns(), Awaited: awaitedOf(r.GetAwaited()),
+		Detail: r.GetDetail(), Runs: r.GetRuns(), Awaited: awaitedOf(r.GetAwaited()), Gone: r.GetGone(),
 	}
 }

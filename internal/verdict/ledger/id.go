@@ -16,6 +16,7 @@ const (
 	NameTimeout     = "timeout"
 	NameLost        = "lost"
 	NameUnlisted    = "unlisted"
+	namePossible    = "possible"
 )
 
 // IDBytes is the length of an id. Among 10,000 deviations, two share one in about one case of 20,000.
@@ -51,6 +52,8 @@ func (k Key) KindName() string {
 		return NameTimeout
 	case Lost:
 		return NameLost
+	case Possible:
+		return namePossible
 	}
 	if k.Transition == (model.Transition{}) {
 		return NameUnlisted

@@ -55,6 +55,15 @@ func group(k Key) Key {
 	return k
 }
 
+// overflow returns the key that counts for an entry without room.
+func (k Key) overflow() Key {
+	if k.Kind != Possible {
+		return group(k)
+	}
+	_, doubt := k.Fault()
+	return PossibleKey(Key{Namespace: k.Namespace, Spec: k.Spec}, doubt)
+}
+
 // Take counts a report, unless its version does so, or it is about nothing that a ledger has.
 func (l Ledger) Take(r *statev1.ReportRecord) { l.take(r, false) }
 
@@ -135,7 +144,7 @@ func (l Ledger) Add(e Entry) {
 	old, ok := l.entries.Get(&e)
 	bounded := e.Rule == "" && e.Reporter == ""
 	if !ok && bounded && l.named[group(e.Key)] >= MaxNamed {
-		e.Key = group(e.Key)
+		e.Key = e.overflow()
 		old, ok = l.entries.Get(&e)
 	}
 	if ok {

@@ -72,6 +72,14 @@ func (c *check) despiteMissing(r *rule, m memory, v value) value {
 	return r.run(c.Step, c.besideMissing(r, m, v))
 }
 
+// suspect notes a rule that is false by the steps which have arrived, and unknown beside the missing ones. It returns the latter value.
+func (c *check) suspect(r *rule, plain, v value) value {
+	if plain == truth(false) && v.unknown != nil {
+		c.suspected |= r.bit()
+	}
+	return v
+}
+
 // besideMissing returns what the missing steps leave of a memory that has given the result v. A pass is in doubt only for a step that is
 // known to have happened.
 func (c *check) besideMissing(r *rule, m memory, v value) []value {

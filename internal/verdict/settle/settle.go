@@ -46,6 +46,11 @@ func AwaitNone() *spexv1.Settling {
 	return &spexv1.Settling{AwaitThrough: timestamppb.New(time.Unix(0, 0))}
 }
 
+// AwaitsNone reports whether AwaitNone has made a part of a request.
+func AwaitsNone(s *spexv1.Settling) bool {
+	return s.GetAwaitThrough() != nil && s.GetAwaitThrough().GetSeconds() == 0
+}
+
 // Finding is what the report of a finding and that of its withdrawal have in common.
 type Finding struct {
 	Namespace, Spec, Instance string

@@ -18,6 +18,13 @@ func Close(a, b int64) bool {
 	return b-closeness <= a || a%second == 0 && b-second < a
 }
 
+// Tied reports whether two exact times prove no order. A time in whole seconds or milliseconds stands for all of that unit.
+func Tied(a, b int64) bool {
+	a, b = min(a, b), max(a, b)
+	within := func(unit time.Duration) bool { return a%int64(unit) == 0 && b-int64(unit) < a }
+	return a == b || within(time.Millisecond) || within(time.Second)
+}
+
 // Swappable reports whether nothing proves the order of two steps, which it gets as indexes.
 type Swappable func(a, b int) bool
 

@@ -16,6 +16,7 @@ import (
 
 // The groups of blind spots say what there is to do.
 const (
+	groupPossible      = "possible"
 	groupCluster       = "cluster"
 	groupSource        = "source"
 	groupReporter      = "reporter"
@@ -29,7 +30,7 @@ type Group struct{ Name, Heading string }
 // Groups lists the groups, the most urgent first.
 func Groups() []Group {
 	return []Group{
-		{groupCluster, "look at the cluster"}, {groupSource, "look at a source"}, {groupReporter, "mend what is reported"},
+		{groupPossible, "possible deviations"}, {groupCluster, "look at the cluster"}, {groupSource, "look at a source"}, {groupReporter, "mend what is reported"},
 		{groupSpecification, "look at a specification"}, {groupWait, "wait"},
 	}
 }
@@ -98,6 +99,8 @@ var malformed = []string{"invalid_argument", "limit_exceeded", "reserved_name", 
 func identify(b *spexv1.BlindSpot) {
 	l, reason := lives[b.Kind], b.Reason
 	switch {
+	case b.Possible != nil:
+		l.group, l.remedy = groupPossible, b.Possible.GetRemedy()+" This line ends when its instances are decided or gone."
 	case b.Kind == SourceBehind:
 		reason = ""
 	case b.Kind == SourceLost && reason == ledger.Gap.String():
@@ -115,7 +118,7 @@ func identify(b *spexv1.BlindSpot) {
 	case b.Kind == SourceLost && reason != "":
 		l.marks, l.remedy = ofEvents, sourceLosses[reason].remedy
 	}
-	b.Id = ledger.IDOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason)
+	b.Id = cmp.Or(b.Possible.GetId(), ledger.IDOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason))
 	b.Group, b.Marks, b.Remedy = l.group, l.marks, l.remedy
 	if slices.Contains(l.marks, Fixed) {
 		b.Remedy = strings.TrimSpace(b.Remedy + " You can mark it fixed once the cause is mended, or known.")

@@ -79,6 +79,9 @@ func HasDoubts(resp *spexv1.ListDeviationsResponse) bool {
 type doubtSum struct{ instances, unknown uint64 }
 
 func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
+	if b.Possible != nil {
+		return doubtSum{instances: b.Count - min(b.Count, f.goneOf(b))}
+	}
 	for _, part := range f.BlindSpots {
 		same := part.Reason == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
 		if part.Kind == inDoubt && same {

@@ -95,6 +95,9 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
 }
 
+// IsNews reports whether people are told of a blind spot: it is a loss, or a possible deviation.
+func IsNews(b *spexv1.BlindSpot) bool { return IsLoss(b) || b.GetPossible() != nil }
+
 // IsLoss reports whether a blind spot counts steps that were refused or dropped, or records that could not become steps.
 func IsLoss(b *spexv1.BlindSpot) bool {
 	switch b.GetKind() {
@@ -120,15 +123,16 @@ var refusalTexts = map[typesv1.Reason]string{
 	typesv1.Reason_REASON_PERMISSION_DENIED:                  "the token has no role for the specification",
 }
 
-type outcomeName struct{ kind, spec, reporter, reason string }
+type outcomeName struct{ kind, spec, reporter, reason, id string }
 
 // outcomeSums adds up the parts of OutcomePart. In a sum, the count is what is still unchecked.
 func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 	sums := map[outcomeName]*spexv1.BlindSpot{}
 	sumOf := func(part *spexv1.BlindSpot) *spexv1.BlindSpot {
-		name := outcomeName{part.Kind, part.Spec, part.Reporter, part.Reason}
+		name := outcomeName{part.Kind, part.Spec, part.Reporter, part.Reason, part.Id}
 		if sums[name] == nil {
 			sums[name] = &spexv1.BlindSpot{Kind: part.Kind, Spec: part.Spec, Reporter: part.Reporter, Reason: part.Reason, Source: ledger.SourceOf(part.Reporter)}
+			sums[name].Id, sums[name].Possible = part.Id, part.Possible
 		}
 		return sums[name]
 	}
@@ -140,7 +144,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
-			sum.Example, sum.Text = part.Example, part.Text
+			sum.Example, sum.Text, sum.Possible = part.Example, part.Text, part.Possible
 		}
 	}
 	for _, part := range lossesInWatermarks(f.Watermarks) {
@@ -153,7 +157,8 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		sum.LastTime = sum.Example.GetTime()
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.BlindSpot) int {
-		return cmp.Or(cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Reporter, b.Reporter), cmp.Compare(a.Reason, b.Reason))
+		return cmp.Or(cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Reporter, b.Reporter), cmp.Compare(a.Reason, b.Reason),
+			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Id, b.Id))
 	})
 }
 
@@ -171,6 +176,7 @@ func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.
 		b.Instances = 0
 		switch through := req.GetSettling().GetAwaitThrough(); {
 		case req.GetSettling() == nil || young == 0:
+		case b.Possible != nil && !settle.AwaitsNone(req.GetSettling()): // a gate counts a possible deviation at once
 		case through != nil && !now.Before(through.AsTime()):
 			b.Count, b.LastTime = b.Count-young, nil
 		default:
@@ -191,12 +197,15 @@ func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.
 
 // describeOutcome gives a sum its text, in place of the detail from its source.
 func describeOutcome(b *spexv1.BlindSpot) {
+	if b.Possible != nil {
+		describePossible(b)
+		return
+	}
 	switch b.Kind {
 	case OrderUnknown:
 		b.Where = "order_unknown"
 		b.Text = fmt.Sprintf("The order of steps is unknown for %s: their event times make a deviation, but are too close to prove an order, "+
-			"or come from a clock that may be wrong. To give evidence, send the row's 'version' with each step, or let each step name its cause with 'after'. "+
-			"Also check your clocks, and lower clock_tolerance if they agree.", wording.Count(b.Count, "instance"))
+			"or come from a clock that may be wrong. To give evidence, send the row's 'version' with each step, or let each step name its cause with 'after'.", wording.Count(b.Count, "instance"))
 	case LacksStep:
 		b.Where = "lacks_step"
 		b.Text = fmt.Sprintf("A missing step could explain a deviation of %s, so that deviation is unchecked.", wording.Count(b.Count, "instance"))

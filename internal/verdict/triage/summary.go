@@ -18,6 +18,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 			s.Failing++
 		}
 	}
+	s.Possible = uint32(len(PossibleDeviations(resp.BlindSpots)))
 	var steps, instances, overdue uint64
 	for _, c := range resp.Checked {
 		steps, instances = steps+c.Steps, instances+c.Instances
@@ -117,9 +118,15 @@ func (f Findings) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) st
 
 // unseen puts blind spots into a few words for each kind.
 func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
+	if n := len(PossibleDeviations(spots)); n > 0 {
+		clauses = append(clauses, wording.Count(n, "possible deviation"))
+	}
 	var kinds []string
 	of := map[string][]*spexv1.BlindSpot{}
 	for _, b := range spots {
+		if b.Possible != nil {
+			continue
+		}
 		if of[b.Kind] = append(of[b.Kind], b); len(of[b.Kind]) == 1 && !(nothingChecked && b.Kind == NoSteps) {
 			kinds = append(kinds, b.Kind)
 		}

@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+)
+
+// Doubt is one reason for which an instance is not fully checked. Its fields are those of spexv1.Doubt.
+type Doubt struct{ Kind, Label, Text string }
+
+// NotChecked returns every reason for which the instance is not fully checked. No reader decides that by itself.
+func (v *InstanceView) NotChecked() []Doubt {
+	return slices.Concat(v.doubtsAboutFaults(), v.doubtsAboutHoles(), v.doubtsAboutRules(), v.doubtsAboutWaiting())
+}
+
+func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
+	for _, d := range v.PossibleDeviations() {
+		list = append(list, Doubt{"possible_deviation", "possible deviation", possible.Sentence(d) + " " + d.Remedy})
+	}
+	if v.suspicions.Has(possible.Unnamed(ledger.OrderUnknown)) {
+		const text = "The order is unknown: the steps are correct in the order shown, but not by their event times, which are too close to trust."
+		list = append(list, Doubt{"order_unknown", "order unknown", text})
+	}
+	return list
+}
+
+func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
+	missing := v.MissingSteps()
+	if v.LacksStep && len(missing) == 0 {
+		missing = []MissingStep{{Reason: lack.TooLate}}
+	}
+	for _, m := range missing {
+		name := "a step"
+		if m.Action != "" {
+			name = fmt.Sprintf("the step %q", m.Action)
+		}
+		if !m.EventTime.IsZero() {
+			name += " of " + m.EventTime.UTC().Format(time.RFC3339Nano)
+		}
+		list = append(list, Doubt{"lacks_step", "lacks a step", fmt.Sprintf("It lacks %s, which %s.", name, lack.Why(m.Reason))})
+	}
+	if v.hadGap() {
+		list = append(list, Doubt{"gap", "gap", "Its source had a gap, whose steps were not checked."})
+	}
+	return list
+}
+
+// hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
+func (v *InstanceView) hadGap() bool {
+	found := v.resynced
+	for seq := v.history.first; v.history.has(seq) && !found; seq++ {
+		found = v.history.at(seq).kind == stepResynced
+	}
+	return found
+}
+
+func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
+	_, _, unchecked := v.Rules()
+	for _, rule := range unchecked {
+		list = append(list, Doubt{"rule_unchecked", "unchecked: " + rule, fmt.Sprintf("Rule %q could not be checked.", rule)})
+	}
+	if v.ImpossibleTime() {
+		text := fmt.Sprintf("Step %d has an event time that cannot be true: check the clock and the time zone of its sender.", v.rules.GetImpossibleSeq())
+		list = append(list, Doubt{"impossible_time", "impossible time", text})
+	}
+	return list
+}
+
+func (v *InstanceView) doubtsAboutWaiting() (list []Doubt) {
+	add := func(kind string, n int, what, why string) {
+		if n > 0 {
+			label := wording.Count(n, "step") + " " + what
+			list = append(list, Doubt{kind, label, label + ": " + why})
+		}
+	}
+	add("held", len(v.Held), "held", "an earlier step has not arrived.")
+	add("lost", len(v.Lost), "lost", "a held step could not be applied.")
+	add("pending", int(v.Awaiting), "not judged yet", "a verdict is on its way.")
+	return list
+}

@@ -1,0 +1,57 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/timeline"
+)
+
+// This file decides for which steps the times prove no order.
+
+// closeness has what that depends on besides the steps.
+type closeness struct {
+	// exact is set if programs take their times while they hold the row.
+	exact bool
+	// sourcesApart is set from feature.SourcesApart on.
+	sourcesApart bool
+}
+
+func (s *judge) closeness(p *specState) closeness {
+	level := s.entry.level
+	return closeness{exact: level >= feature.ExactTimes && p.definition.GetExactTimes(), sourcesApart: level >= feature.SourcesApart}
+}
+
+// isCloseTo reports whether two steps are of different processes, and their times prove no order.
+func (st *step) isCloseTo(o *step, c closeness) bool {
+	if st.happened() == 0 || o.happened() == 0 || !timeline.Close(st.happened(), o.happened()) {
+		return false
+	}
+	oneClock := st.database != 0 && st.database == o.database
+	if oneClock || st.hasProcessOf(o, c) {
+		return false
+	}
+	later := st
+	if o.happened() > st.happened() {
+		later = o
+	}
+	endsTransaction := later.database != 0 // the other step may be a part of it
+	return !c.exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
+}
+
+// hasProcessOf reports whether nothing tells the processes of two steps apart. Two logs may be those of one process, if both name it.
+func (st *step) hasProcessOf(o *step, c closeness) bool {
+	if !st.stamp.SameProcess(o.stamp) {
+		return false
+	}
+	if !c.sourcesApart || st.hasReporterOf(o) {
+		return true
+	}
+	return st.database|o.database == 0 && st.stamp.Fields().Replica != ""
+}
+
+// hasReporterOf reports whether two steps are both of programs, or of one source.
+func (st *step) hasReporterOf(o *step) bool {
+	if !st.is(ofSource) || !o.is(ofSource) {
+		return st.is(ofSource) == o.is(ofSource)
+	}
+	return st.source == o.source && st.database == o.database
+}

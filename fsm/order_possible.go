@@ -1,0 +1,173 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// If the best order is not that by time, the faults that it avoids are possible deviations. One race can cause many faults, since
+// the steps after it come in a wrong state. So the order by time is mended one step at a time, and only the first fault of each
+// order on the way gets a name. Two races then have two names, and each has the same name in every instance.
+
+// maxMended bounds the orders on that way. All faults of the last one get names.
+const maxMended = 16
+
+// avoided is a fault that the best order avoids.
+type avoided struct {
+	fault
+	name *possible.Deviation
+	// passed is the step that another one passes to avoid the fault.
+	passed uint64
+}
+
+// nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
+func (o *orderSearch) nameAvoided(plain orderSearch) {
+	if o.best == plain.best {
+		return
+	}
+	in := o.best.rec.live
+	for _, one := range o.avoidedSince(plain) {
+		in.possible = withSuspicion(in.possible, one.name)
+		for _, saved := range in.saved { // the replay has made those after its base
+			if saved.Seq > o.base.Seq && saved.Seq >= one.passed {
+				saved.Possible = withSuspicion(saved.Possible, one.name)
+			}
+		}
+	}
+}
+
+func withSuspicion(old *statev1.Possibilities, d *possible.Deviation) *statev1.Possibilities {
+	next := cmp.Or(proto.CloneOf(old), &statev1.Possibilities{})
+	next.Deviations = possible.List(next.Deviations).With(d)
+	return next
+}
+
+// avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names.
+func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
+	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
+	for mended := 0; !slices.Equal(list, goal); mended++ {
+		if mended > 0 {
+			r = o.replay(plain.steps, list)
+		}
+		place := 0
+		for list[place] == goal[place] {
+			place++
+		}
+		faults := o.avoidedIn(r, list[place], goal[place])
+		last := mended == maxMended || onlyKnownRules(faults, found)
+		if !last {
+			faults = ofFirstStep(faults, &r.rec.live.history)
+		}
+		found = withAvoided(found, faults)
+		if last {
+			break
+		}
+		list = moveTo(list, goal[place], place)
+	}
+	return found
+}
+
+// arrangement returns the indexes of the steps in the order of a replay.
+func (o *orderSearch) arrangement(r *replay) (list []int) {
+	for _, e := range r.events[len(o.begins):] {
+		list = append(list, slices.IndexFunc(o.events, func(own event) bool { return own.seq == e.seq }))
+	}
+	return list
+}
+
+// moveTo returns an arrangement in which a step has moved forward to a place.
+func moveTo(list []int, step, place int) []int {
+	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
+	return slices.Insert(others, place, step)
+}
+
+// avoidedIn returns the faults of a replay that the best order lacks. It is mended next by letting one step pass another.
+func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided) {
+	if r.refused != nil {
+		return nil
+	}
+	h := &o.draft.history
+	a, b := o.steps[passed].Seq, o.steps[passing].Seq
+	reason := h.at(a).whyUnordered(h.at(b), o.judge.closeness(o.p))
+	for _, f := range o.faultsOf(r) {
+		if !slices.Contains(o.faults, f) {
+			name := r.nameOf(f)
+			name.Reason = reason
+			list = append(list, avoided{f, name, a})
+		}
+	}
+	return list
+}
+
+// nameOf returns the possible deviation for a fault of a replay, without its reason.
+func (r *replay) nameOf(f fault) *possible.Deviation {
+	h := &r.rec.live.history
+	switch {
+	case f.kind == ledger.Timeout && f.key == "":
+		return possible.OfTimeout(h.at(f.seq).t.To, f.seq)
+	case f.kind == ledger.Timeout:
+		return possible.OfTimeout(f.key, f.seq)
+	case f.kind != ledger.Step:
+		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
+	}
+	seq := f.seq
+	if bridge := h.before(seq); h.at(seq).judgement == nil && h.has(bridge) { // the fault is that of the step which leads to its old state
+		seq = bridge
+	}
+	return possible.OfStep(*h.at(seq).t, f.seq)
+}
+
+// whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
+func (st *step) whyUnordered(o *step, c closeness) string {
+	bothVersioned := st.source == ownRow && o.source == ownRow
+	switch {
+	case bothVersioned && st.rare.GetMajor() == o.rare.GetMajor():
+		return possible.SameVersion
+	case !st.isCloseTo(o, c):
+		return possible.Clocks
+	case !st.hasReporterOf(o):
+		return possible.TwoReporters
+	}
+	return possible.CloseSteps
+}
+
+// ofFirstStep returns the faults of the step that comes first in a history.
+func ofFirstStep(faults []avoided, h *history) []avoided {
+	if len(faults) == 0 {
+		return nil
+	}
+	place := func(f avoided) uint64 {
+		if !h.has(f.seq) {
+			return 0
+		}
+		return h.place(f.seq)
+	}
+	first := slices.MinFunc(faults, func(a, b avoided) int { return cmp.Compare(place(a), place(b)) })
+	return slices.DeleteFunc(faults, func(f avoided) bool { return f.seq != first.seq })
+}
+
+// onlyKnownRules reports whether there are faults, and all are of rules that have been found. Mending them would bring no new name.
+func onlyKnownRules(faults, found []avoided) bool {
+	isNew := func(f avoided) bool {
+		return f.rule == "" || !slices.ContainsFunc(found, func(old avoided) bool { return old.rule == f.rule })
+	}
+	return len(faults) > 0 && !slices.ContainsFunc(faults, isNew)
+}
+
+// withAvoided adds faults to those that were found. A fault that needs several steps to pass keeps its first name.
+func withAvoided(found, faults []avoided) []avoided {
+	for _, f := range faults {
+		if i := slices.IndexFunc(found, func(old avoided) bool { return old.fault == f.fault }); i >= 0 {
+			found[i].passed = f.passed
+		} else {
+			found = append(found, f)
+		}
+	}
+	return found
+}

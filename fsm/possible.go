@@ -1,0 +1,97 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
+
+// doubtKinds are the two ways in which a fault can be in doubt.
+var doubtKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
+
+// inDoubtBy reports whether an instance is excused by one kind of doubt.
+func (in *instance) inDoubtBy(doubt ledger.Outcome) bool {
+	if doubt == ledger.OrderUnknown {
+		return in.orderUnknown
+	}
+	return in.possible.GetExcused()
+}
+
+// suspicions returns the possible deviations of an instance. A doubt without any has one without a name.
+func (in *instance) suspicions() possible.List {
+	list := possible.List(in.possible.GetDeviations())
+	for _, doubt := range doubtKinds {
+		if in.inDoubtBy(doubt) && len(list.Of(doubt)) == 0 {
+			list = list.With(possible.Unnamed(doubt))
+		}
+	}
+	return list
+}
+
+// suspect gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
+// excused from now on. An unchecked rule does not make it so.
+func (x excuser) suspect(d *possible.Deviation, reason string, excuses bool) {
+	in, before := x.in, x.in.suspicions()
+	if x.entry.level >= feature.Possible {
+		d.Reason = reason
+		in.editPossible().Deviations = before.With(d)
+	}
+	if excuses {
+		in.editPossible().Excused = true
+	}
+	if x.replaying == nil {
+		x.countSuspicions(x.key, in, before, in.suspicions())
+	}
+}
+
+// countSuspicions counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
+func (s *judge) countSuspicions(key Key, in *instance, was, now possible.List) {
+	for _, d := range was.Except(now) {
+		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
+		if possible.IsUnnamed(d) {
+			s.ledger.Mend(k, 1)
+		} else {
+			s.ledger.Clear(k, key.ID)
+		}
+	}
+	for _, d := range now.Except(was) {
+		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
+		if possible.IsUnnamed(d) {
+			s.ledger.Drop(k, s.entry.now, &statev1.ReportRecord{Time: s.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
+			continue
+		}
+		r := in.reportOf(key, d)
+		s.report(r)
+		s.ledger.Suspect(k, r)
+	}
+}
+
+// reportOf returns the report about a possible deviation of an instance.
+func (in *instance) reportOf(key Key, d *possible.Deviation) *statev1.ReportRecord {
+	seq := d.Seqs[0]
+	r := &statev1.ReportRecord{
+		Kind: ledger.Possible, Spec: in.spec.Proto(), Step: StepRef{key, in.incarnation, seq}.Proto(), State: in.state, Possible: d,
+	}
+	if in.history.has(seq) {
+		r.EventTime = in.history.at(seq).eventTime
+	}
+	return r
+}
+
+// noteEnd counts the end of the instance of a record, for its deviations and its possible deviations.
+func (s *judge) noteEnd(rec *record, how impact.Ending) {
+	s.impact.noteEnd(rec.live, how)
+	for _, d := range rec.live.suspicions().Named() {
+		s.ledger.NoteGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
+	}
+}
+
+// PossibleDeviations lists the faults of the instance that are not proved, in words.
+func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
+	return v.suspicions.InWords(v.Spec.Name)
+}

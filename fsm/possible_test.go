@@ -1,0 +1,176 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+)
+
+// named returns the accusations and the possible deviations of the instance. It checks that the ledger counts just these, and that
+// the history shows each at a step.
+func (r *rental) named() string {
+	r.outcome()
+	v, _ := r.shard.Instance(rentalKey)
+	list, ids := r.accusations(), []string{}
+	for _, d := range v.PossibleDeviations() {
+		list, ids = append(list, fmt.Sprintf("%s (%s)", d.Title, d.Reason)), append(ids, d.Id)
+		if st, kept := v.Step(d.Seqs[0]); kept && !slices.ContainsFunc(st.PossibleDeviations(), func(o *possible.Deviation) bool { return o.Id == d.Id }) {
+			r.Errorf("step %d does not show %s after %s", d.Seqs[0], d.Title, r)
+		}
+	}
+	counted := []string{}
+	entries, _ := r.shard.Ledger("default", "")
+	for _, e := range entries {
+		switch outcome, _ := e.Outcome(); {
+		case e.Count == e.Withdrawn:
+		case e.Kind == ledger.Possible && e.Count == e.Withdrawn+1:
+			counted = append(counted, e.ID())
+		case e.Kind == ledger.Possible, outcome == ledger.OrderUnknown, outcome == ledger.LacksStep:
+			list = append(list, fmt.Sprintf("%d in the line %s", int64(e.Count-e.Withdrawn), outcome))
+		}
+	}
+	slices.Sort(ids)
+	slices.Sort(counted)
+	if !slices.Equal(ids, counted) {
+		r.Errorf("the instance has %v, and the ledger %v after %s", ids, counted, r)
+	}
+	return strings.Join(list, "; ")
+}
+
+const (
+	// In a handover, the process that has placed the order takes its time after the next process.
+	handover = "; activate t=10.101s by=b; order t=10.103s by=a"
+	inOrder  = "; order t=5s; activate t=7s"
+	// In the race, a worker charges although another process has just cancelled.
+	race = "; cancel t=20.101s by=a; charge t=20.161s by=b"
+
+	activatedEarly = "new --[activate]-> active"
+	chargedLate    = "cancelled --[charge]-> cancelled"
+)
+
+func TestAPossibleDeviationKeepsItsName(t *testing.T) {
+	const closely = " (close_steps)"
+	charges := strings.Repeat("; charge t=15s by=a", 150)
+	for _, tt := range []struct{ name, file, script, want string }{
+		{"a handover", "plan", handover, activatedEarly + closely},
+		{"whatever arrives first", "plan", "; order t=10.103s by=a; activate t=10.101s by=b", activatedEarly + closely},
+		{"later steps get no name", "plan", handover + "; charge t=10.11s by=b; charge t=12s; cancel t=13s", activatedEarly + closely},
+		{"a race", "plan", inOrder + race, chargedLate + closely},
+		{"both", "plan", handover + race, activatedEarly + closely + "; " + chargedLate + closely},
+		{"both, far apart", "plan", handover + charges + race, activatedEarly + closely + "; " + chargedLate + closely},
+		{"both within one swap", "plan", "; activate t=10.101s by=b; cancel t=10.102s by=c; charge t=10.103s by=d; order t=10.104s by=a",
+			activatedEarly + closely + "; " + chargedLate + closely},
+		{"beside a deviation", "plan", handover + "; order t=12s", "order; " + activatedEarly + closely},
+		{"one version", "plan", inOrder + "; cancel t=20.101s by=a v=3; charge t=20.161s by=b v=3", chargedLate + " (same_version)"},
+		{"clocks", "plan", "; order t=10.5s by=a; activate t=10.1s by=b", activatedEarly + " (clocks)"},
+		{"a late step decides it", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=8s; return t=12s", ""},
+		{"a rule", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a", `rule "covered" is broken` + closely},
+		{"a deadline", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a; wait", `rule "soon" is overdue` + closely},
+
+		{"a missing step", "rental", "; pay t=10s missing=refused; close t=20s", "new --[close]-> closed (refused)"},
+		{"its mark comes later", "rental", "; close t=20s; pay t=10s missing=dropped", "new --[close]-> closed (dropped)"},
+		{"the step comes", "rental", "; pay t=10s missing=refused; close t=20s; pay t=10s", ""},
+		{"a total", "rental", "; charge t=10s missing=dropped; credit n=5 t=20s", `rule "covered" is broken (dropped)`},
+		{"not a total that is enough", "rental", "; charge n=9 t=5s; charge t=10s missing=dropped; credit n=5 t=20s", ""},
+		{"the total becomes known", "rental", "; charge t=10s missing=refused; credit n=5 t=20s; charge n=5 t=10s", ""},
+		{"a missed deadline", "rental", "; pay t=5s; lend t=10s; return t=20s missing=refused; wait", `rule "back" is overdue (refused)`},
+		{"a timeout", "rental", "; pay missing=refused; wait", `timeout in state "new" (refused)`},
+		{"a transition timeout", "errand", "; pay t=5s; close t=9s missing=refused; wait", `timeout in state "paid" (refused)`},
+		{"a learned model", "sealed", "; credit n=5 t=20s; charge t=10s missing=dropped", `rule "covered" is broken (dropped)`},
+		{"beyond the history", "rental", "; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30) + "; pay t=10s missing=dropped",
+			"new --[close]-> closed (dropped)"},
+		{"a restore", "rental", "; restore; close t=11m", "new --[close]-> closed (restore)"},
+
+		{"exact times", "plan_exact", inOrder + race, "charge"},
+		{"exact times within a millisecond", "plan_exact", inOrder + "; cancel t=20.101s by=a; charge t=20.1015s by=b", chargedLate + closely},
+		{"exact times, a microsecond apart", "plan_exact", inOrder + "; cancel t=20.101001s by=a; charge t=20.101002s by=b", "charge"},
+		{"exact times of clocks that may differ", "plan_exact", inOrder + "; charge t=20.161s by=b; cancel t=20.101s by=a", chargedLate + " (clocks)"},
+		{"exact times before a commit", "plan_exact", "; activate t=10.101s; order t=10.105s at=table/1 db=1", activatedEarly + " (two_reporters)"},
+		{"exact times after a commit", "plan_exact", inOrder + "; cancel t=20.101s at=table/1 db=1; charge t=20.161s", "charge"},
+
+		{"a table and a service", "plan", "; activate t=10.101s; order t=10.101s at=table/1 db=1", activatedEarly + " (two_reporters)"},
+		{"two logs", "plan", "; activate t=10.101s at=a/1; order t=10.102s at=b/1", activatedEarly + " (two_reporters)"},
+		{"two logs of one process", "plan", "; activate t=10.101s at=a/1 by=a; order t=10.102s at=b/1 by=a", "order; activate"},
+		{"two tables of one database", "plan", "; activate t=10.101s at=a/1 db=1; order t=10.102s at=b/1 db=1", "order; activate"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.Possible)
+			r.play("begin" + tt.script)
+			want := strings.Split(tt.want, "; ")
+			got := strings.Split(r.named(), "; ")
+			slices.Sort(want)
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+func TestWhatAnEarlierLevelHasCountedKeepsItsLine(t *testing.T) {
+	const oldOrder, oldHole = "1 in the line order_unknown", "1 in the line lacks_step"
+	const dropped = "; pay t=10s missing=dropped; lend t=20s"
+	for _, tt := range []struct{ name, file, before, after, want string }{
+		{"further steps", "plan", handover, "; charge t=10.11s by=b; charge t=13s; charge t=12s", oldOrder},
+		{"a new race", "plan", handover, race, activatedEarly + " (close_steps); " + chargedLate + " (close_steps); " + oldOrder},
+		{"a late step beside a hole", "rental", dropped + "; return t=30s", "; charge n=1 t=15s", oldHole},
+		{"a new fault beside a hole", "rental", dropped, "; return t=30s missing=dropped; close t=40s", "lent --[close]-> closed (dropped); " + oldHole},
+		{"the missing step comes", "rental", dropped, "; pay t=10s", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, feature.Possible-1)
+			r.play("begin" + tt.before)
+			r.level = feature.Possible
+			r.play(strings.TrimPrefix(tt.after, ";"))
+			if got := r.named(); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestAnInstanceHasFewNames(t *testing.T) {
+	var list possible.List
+	for i := range 3 * possible.MaxNames {
+		list = list.With(&possible.Deviation{Kind: ledger.Broken, Rule: fmt.Sprint("rule-", i), Reason: possible.CloseSteps, Seqs: []uint64{uint64(i + 1)}})
+	}
+	further := list[len(list)-1]
+	wantSeqs := []uint64{possible.MaxNames + 1, 42, 43, 44, 45, 46, 47, 48}
+	if len(list) != possible.MaxNames+1 || further.Rule != "" || !slices.Equal(further.Seqs, wantSeqs) {
+		t.Errorf("%d names, and the last one is %v", len(list), further)
+	}
+}
+
+func TestTheReasonsForWhichAnInstanceIsNotChecked(t *testing.T) {
+	for _, tt := range []struct {
+		file, script, want string
+		level              uint32
+	}{
+		{"plan", inOrder, "", feature.Possible},
+		{"plan", handover, "possible_deviation", feature.Possible},
+		{"plan", handover, "order_unknown", feature.Possible - 1},
+		{"rental", "; insure t=5s missing=dropped", "lacks_step", feature.Possible},
+		{"rental", "; credit t=5s", "rule_unchecked", feature.Possible},
+		{"rental", "; pay t=-5h", "impossible_time", feature.Possible},
+		{"rental", "; pay id=2 after=1", "held", feature.Possible},
+		{"sealed", "; close", "pending", feature.Possible},
+		{"plan", "; ->active mode=resync spec=rental", "gap", feature.Resynced - 1},
+		{"errand", "; ->paid mode=resync spec=rental" + strings.Repeat("; pay", 1100), "gap", feature.Resynced},
+	} {
+		r := newRental(t, tt.file, tt.level)
+		r.play("begin" + tt.script)
+		v, _ := r.shard.Instance(rentalKey)
+		var kinds []string
+		for _, d := range v.NotChecked() {
+			kinds = append(kinds, d.Kind)
+		}
+		if got := strings.Join(kinds, " "); got != tt.want {
+			t.Errorf("%.60s: got %q, want %q", tt.script, got, tt.want)
+		}
+	}
+}

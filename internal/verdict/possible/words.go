@@ -1,0 +1,78 @@
+package possible
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
+)
+
+// orderWords has why the order of steps is unknown, and the one thing that would decide it.
+var orderWords = map[string]struct{ why, remedy string }{
+	CloseSteps: {
+		"The steps are correct in another order, and two processes have dated them too closely to prove one.",
+		"To decide it, send the row's version with each step.",
+	},
+	SameVersion: {
+		"The steps are correct in another order, and have the same version.",
+		"To decide it, send the version that the update returns, and not one that follows from an earlier read.",
+	},
+	TwoReporters: {
+		"The steps are correct in another order, and nothing proves an order between a source and another reporter.",
+		"To decide it, let one reporter tell both steps.",
+	},
+	Clocks: {
+		"The steps are correct in another order, and a clock may be wrong by enough to explain their times.",
+		"To decide it, synchronise the clocks, and lower clock_tolerance to how far they still differ.",
+	},
+}
+
+// InWords returns a copy of a named possible deviation of a specification, with the fields that are not stored.
+func InWords(spec string, d *Deviation) *Deviation {
+	d = proto.CloneOf(d)
+	key := KeyOf("", spec, d)
+	d.Id, d.Title = key.ID(), title(d, key)
+	if words, ofOrder := orderWords[d.Reason]; ofOrder {
+		d.Why, d.Remedy = words.why, words.remedy
+		return d
+	}
+	d.Why = fmt.Sprintf("A step that could explain it %s.", lack.Why(d.Reason))
+	switch d.Reason {
+	case lack.TooLate:
+		d.Remedy = "To decide it for further instances, send steps sooner, each with an event time, for 'model: specification'."
+	case lack.Restore:
+		d.Remedy = "To decide it, compare the history with your own records."
+	default:
+		d.Remedy = "To decide it, send the missing step again."
+	}
+	return d
+}
+
+// InWords applies the function of that name to the named possible deviations of a list.
+func (l List) InWords(spec string) (list []*Deviation) {
+	for _, d := range l.Named() {
+		list = append(list, InWords(spec, d))
+	}
+	return list
+}
+
+// Sentence says of a possible deviation in words what may deviate, and why that is not proved.
+func Sentence(d *Deviation) string {
+	return fmt.Sprintf("Possible deviation: %s. %s", d.GetTitle(), d.GetWhy())
+}
+
+func title(d *Deviation, key ledger.Key) string {
+	switch d.Kind {
+	case ledger.Step:
+		return key.Transition.String()
+	case ledger.Broken:
+		return fmt.Sprintf("rule %q is broken", d.Rule)
+	case ledger.Overdue:
+		return fmt.Sprintf("rule %q is overdue", d.Rule)
+	case ledger.Timeout:
+		return fmt.Sprintf("timeout in state %q", key.Transition.From)
+	}
+	return "further faults, for whose names there is no room"
+}

@@ -1,0 +1,88 @@
+package triage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Each possible deviation is a blind spot of its own, of the kind OrderUnknown or LacksStep.
+
+// gone is the kind of a part that counts the instances of the possible deviation with its id which no longer exist. No user sees it.
+const gone = "gone"
+
+// PossibleDeviations returns the blind spots that are possible deviations.
+func PossibleDeviations(spots []*spexv1.BlindSpot) []*spexv1.BlindSpot {
+	return slices.DeleteFunc(slices.Clone(spots), func(b *spexv1.BlindSpot) bool { return b.GetPossible() == nil })
+}
+
+// PossibleParts returns the parts for a shard's entries of the kind ledger.Possible, with the counts of OutcomePart. An instance that
+// was counted after the time settled is young. Beyond most entries, the rarest are left out, and a part says so.
+func PossibleParts(entries []*ledger.Entry, settled time.Time, most int) (parts []*spexv1.BlindSpot) {
+	entries = slices.DeleteFunc(entries, func(e *ledger.Entry) bool { return e.Count == e.Withdrawn && e.Gone == 0 })
+	if len(entries) > most {
+		slices.SortStableFunc(entries, func(a, b *ledger.Entry) int { return cmp.Compare(b.Count, a.Count) })
+		entries, parts = entries[:most], []*spexv1.BlindSpot{{Kind: Truncated}}
+	}
+	for _, e := range entries {
+		b := possiblePart(e)
+		b.Instances = e.Young(settled.UnixNano())
+		parts = append(parts, b)
+		if e.Gone > 0 {
+			parts = append(parts, &spexv1.BlindSpot{Kind: gone, Spec: e.Spec, Id: b.Id, Count: e.Gone})
+		}
+	}
+	return parts
+}
+
+func possiblePart(e *ledger.Entry) *spexv1.BlindSpot {
+	newest := e.First // a withdrawn instance must not date the line, or a line that is fixed would be back
+	if len(e.Recent) > 0 {
+		newest = e.Recent[0]
+	}
+	fault, doubt := e.Fault()
+	usual := possible.CloseSteps // for a shard that has only withdrawn instances, which another one has counted
+	if doubt == ledger.LacksStep {
+		usual = lack.Lost
+	}
+	name := &possible.Deviation{Kind: fault.Kind, Rule: fault.Rule, Reason: cmp.Or(newest.GetPossible().GetReason(), usual)}
+	if t := fault.Transition; fault.Kind == ledger.Step || fault.Kind == ledger.Timeout {
+		name.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	}
+	b := &spexv1.BlindSpot{Kind: doubt.String(), Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Possible: possible.InWords(e.Spec, name)}
+	b.Id, b.Example = b.Possible.Id, &spexv1.Occurrence{Time: Timestamp(newest.GetTime())}
+	for _, r := range e.Recent {
+		o := &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: Timestamp(r.GetTime()), EventTime: Timestamp(r.GetEventTime())}
+		o.Explanation = fmt.Sprintf("See step %d of %q.", o.Seq, o.Instance)
+		b.Occurrences = append(b.Occurrences, o)
+	}
+	if len(b.Occurrences) > 0 {
+		b.Example = b.Occurrences[0]
+	}
+	return b
+}
+
+// describePossible gives the sum for a possible deviation its text.
+func describePossible(b *spexv1.BlindSpot) {
+	b.Where = strconv.Quote(b.Id) + " in possible_deviations"
+	b.Text = fmt.Sprintf("Possible deviation of %s: %s. %s", wording.Count(b.Count, "instance"), b.Possible.GetTitle(), b.Possible.GetWhy())
+}
+
+// goneOf counts the instances of a possible deviation that no longer exist.
+func (f Findings) goneOf(b *spexv1.BlindSpot) (n uint64) {
+	for _, part := range f.BlindSpots {
+		if part.Kind == gone && part.Id == b.Id {
+			n += part.Count
+		}
+	}
+	return n
+}
