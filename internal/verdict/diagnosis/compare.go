@@ -26,24 +26,22 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 		return nil
 	}
 	pooled := slices.Concat(s.Affected, s.Others)
-	var traits []trait
-	for _, a := range s.attributes() {
-		traits = append(traits, a.traits(pooled)...)
+	var candidates []candidate
+	tests := 0
+	for _, a := range attributesOf(pooled) {
+		traits := a.traits(pooled)
+		tests += len(traits)
+		candidates = append(candidates, s.candidates(a, traits)...)
 	}
-	tests := len(traits)
-	traits = slices.DeleteFunc(traits, func(t trait) bool {
-		share := t.in(s.Affected).share()
-		return share < minShare || share < t.in(s.Others).share()+minLead
-	})
 	strata := []Study{s}
 	for len(list) < maxDifferences {
-		best, found := clearest(traits, strata, falseAlarms/float64(tests*len(strata)))
+		best, found := clearest(candidates, strata, tests)
 		if !found {
 			break
 		}
 		list = append(list, s.difference(best))
 		strata = divide(strata, best)
-		traits = slices.DeleteFunc(traits, func(t trait) bool { return t.attribute == best.attribute && t.relation != equal })
+		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.attribute == best.attribute && c.relation != equal })
 	}
 	return list
 }
@@ -57,7 +55,7 @@ func enough(affected, others int) bool {
 
 // compares reports whether enough instances tell something of a kind of attribute.
 func (s Study) compares(kind string) bool {
-	return slices.ContainsFunc(s.attributes(), func(a attribute) bool {
+	return slices.ContainsFunc(attributesOf(slices.Concat(s.Affected, s.Others)), func(a attribute) bool {
 		if a.kind != kind {
 			return false
 		}
@@ -68,15 +66,18 @@ func (s Study) compares(kind string) bool {
 	})
 }
 
-// clearest returns the trait that chance explains least in any stratum, if its probability is below a limit.
-func clearest(traits []trait, strata []Study, limit float64) (best trait, found bool) {
-	lowest := math.Log(limit)
-	for _, t := range traits {
+// clearest returns the trait that chance explains least in any stratum, unless chance explains it among that many tests.
+func clearest(candidates []candidate, strata []Study, tests int) (best trait, found bool) {
+	lowest := math.Log(falseAlarms / float64(tests*len(strata)))
+	limitByPeriod := math.Log(falseAlarms / float64(len(candidates)*len(strata)))
+	for _, c := range candidates {
 		for _, s := range strata {
-			if chance := logChance(t.in(s.Affected), t.in(s.Others)); chance < lowest {
-				lowest = chance
-				best, found = t, true
+			chance := logChance(c.in(s.Affected), c.in(s.Others))
+			if chance >= lowest || c.byPeriod && s.logChanceByPeriod(c.trait) >= limitByPeriod {
+				continue
 			}
+			lowest = chance
+			best, found = c.trait, true
 		}
 	}
 	return best, found

@@ -35,15 +35,10 @@ const maxFields = 100
 // attribute is something by which instances are compared.
 type attribute struct {
 	kind, field string
-	// since, unless it is 0, leaves out the steps before a time in Unix nanoseconds; see onset.
-	since int64
 }
 
 // of returns the value that a profile has. A profile for which known is false counts for neither side.
 func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
-	if a.since != 0 && p.Happened < a.since {
-		return "", false
-	}
 	switch a.kind {
 	case kindMeta:
 		return a.among(p.Meta)
@@ -104,6 +99,8 @@ type trait struct {
 	bound float64
 }
 
+func (t trait) isRange() bool { return t.relation == atLeast || t.relation == below }
+
 // changesWithTime reports whether old instances differ from new instances in a trait as a matter of course. Ranges of metadata do,
 // since serial numbers and times grow.
 func (t trait) changesWithTime() bool {
@@ -111,7 +108,7 @@ func (t trait) changesWithTime() bool {
 	case kindRelease, kindReplica, kindReleaseBefore:
 		return true
 	case kindMeta:
-		return t.relation == atLeast || t.relation == below
+		return t.isRange()
 	}
 	return false
 }

@@ -46,8 +46,8 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	} else if first != nil {
 		say("First seen in release %s.", shown(first.Release))
 	}
-	if o := s.onsetBy(kindRelease); o.ranWell >= time.Second {
-		say("Release %s had run for at least %s before this began, so releases and replicas are compared only since then.", shown(o.release), roughly(o.ranWell))
+	if o := s.onsetBy(attribute{kind: kindRelease}); o.ranWell >= time.Second {
+		say("Release %s had run for at least %s before this began, so releases and replicas are compared only among steps of the same time.", shown(o.value), roughly(o.ranWell))
 	}
 	if len(resp.Failures) > 0 {
 		say("This leaves out %s that did not respond.", wording.Count(len(resp.Failures), "shard"))

@@ -1,0 +1,115 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/leftout"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+)
+
+// A serial number or a date is a clock by another name, and a running total tells the age of its instance. Such a value can be a
+// better clock than the time of the offending step, so it would stand out even among steps of the same time.
+
+// growthMark comes before the name of a field that has grown with the steps of an instance. A profile has these names in the note
+// of its data, where nodes of earlier releases ignore them.
+const growthMark = "+"
+
+// reading is a value on a scale, and when it was seen.
+type reading struct {
+	at    int64
+	value float64
+}
+
+// grows reports whether readings in the order of time rise steadily, or fall steadily. As in the test of Cox and Stuart, each
+// reading of the earlier half is compared with its counterpart in the later half.
+func grows(readings []reading) bool {
+	const minPairs, steady = 4, 0.9
+	var rises fraction
+	half := len(readings) / 2
+	for i, early := range readings[:half] {
+		late := readings[len(readings)-half+i]
+		if late.at == early.at || late.value == early.value {
+			continue
+		}
+		rises.of++
+		if late.value > early.value {
+			rises.have++
+		}
+	}
+	return rises.of >= minPairs && max(rises.share(), 1-rises.share()) >= steady
+}
+
+// date returns the Unix time of the day or month with which a text begins.
+func date(text string) (seconds float64, ok bool) {
+	for _, layout := range []string{time.DateOnly, "2006-01"} {
+		if t, err := time.Parse(layout, text[:min(len(text), len(layout))]); err == nil {
+			return float64(t.Unix()), true
+		}
+	}
+	return 0, false
+}
+
+// onScale returns a number or a date as a number.
+func onScale(text string) (float64, bool) {
+	if n, isNumber := number(text); isNumber {
+		return n, true
+	}
+	return date(text)
+}
+
+// isScale reports whether the traits of an attribute are about many numbers, or about dates. A few numbers are names, like versions.
+func isScale(traits []trait) bool {
+	return slices.ContainsFunc(traits, func(t trait) bool {
+		_, isDate := date(t.value)
+		return t.isRange() || isDate
+	})
+}
+
+// growsWithTime reports whether an attribute grows from instance to instance.
+func (s Study) growsWithTime(a attribute) bool {
+	var readings []reading
+	for _, p := range inOrderOfTime(s.All) {
+		value, known := a.of(p)
+		if n, ok := onScale(value); known && ok {
+			readings = append(readings, reading{p.Happened, n})
+		}
+	}
+	return grows(readings)
+}
+
+// isPlaceholder reports whether a trait names a value such as 0 or 1970-01-01, which says that a number or a date was not set.
+func (t trait) isPlaceholder() bool {
+	n, _ := onScale(t.value)
+	return !t.isRange() && n <= 0
+}
+
+// isRunningTotal reports whether an attribute has grown from step to step in most affected instances.
+func (s Study) isRunningTotal(a attribute) bool {
+	hasGrown := func(p *peerv1.Profile) bool {
+		return slices.Contains(leftout.Names(p.Data[leftout.Key]), growthMark+a.field)
+	}
+	return a.kind == kindData && having(s.Affected, hasGrown).most()
+}
+
+// markGrowth notes in the data of a profile which numbers have grown over the steps with its action.
+func markGrowth(p *peerv1.Profile, steps []impact.Step) {
+	readings := map[string][]reading{}
+	for _, st := range steps {
+		if st.Action != p.Action {
+			continue
+		}
+		for field, value := range st.Data.All() {
+			if n, isNumber := number(value); isNumber {
+				readings[field] = append(readings[field], reading{st.Happened, n})
+			}
+		}
+	}
+	for field := range readings {
+		if grows(readings[field]) && !strings.Contains(field, ",") {
+			p.Data[leftout.Key] += "," + growthMark + field
+		}
+	}
+}
