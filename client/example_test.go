@@ -37,7 +37,8 @@ func Example() {
 	if _, err := c.Init(ctx, "orders", "order-1", WithMeta(map[string]string{"customer": "42"})); err != nil {
 		log.Fatal(err)
 	}
-	step, err := c.Transition(ctx, "order-1", "pay", "paid")
+	const version = 2 // in a service, from UPDATE ... RETURNING version
+	step, err := c.Transition(ctx, "order-1", "pay", "paid", WithVersion(version))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -2,12 +2,15 @@ package client_test
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 
 	"github.com/spexio/spex/client"
 )
 
 var orderYAML []byte // with //go:embed order.yaml
+
+var shopDB *sql.DB // from sql.Open
 
 // dialSpex is for the start of the service. It does not wait for Spex.
 func dialSpex() (*client.Client, error) {
@@ -29,10 +32,15 @@ func dialSpex() (*client.Client, error) {
 	return spex, spex.ApplyYAMLAsync("order.yaml", orderYAML)
 }
 
-// pay is one of the service's own functions. Neither line waits for anything.
-func pay(ctx context.Context, spex *client.Client, order string) {
-	// ... take the money ...
-	_ = spex.TransitionAsync(ctx, order, "pay", "paid") // the Handler hears of errors
+// pay is one of the service's own functions. It waits for its database, and not for Spex.
+func pay(ctx context.Context, db *sql.DB, spex *client.Client, order string) error {
+	const update = "UPDATE orders SET status = 'paid', version = version + 1 WHERE id = $1 RETURNING version"
+	var version uint64
+	if err := db.QueryRowContext(ctx, update, order).Scan(&version); err != nil {
+		return err
+	}
+	_ = spex.TransitionAsync(ctx, order, "pay", "paid", client.WithVersion(version)) // the Handler hears of errors
+	return nil
 }
 
 // A service that goes on as if nothing had happened while Spex is away. docs/go.md
@@ -44,5 +52,7 @@ func Example_service() {
 		return
 	}
 	defer spex.Close() // what waits is sent after the next start
-	pay(context.Background(), spex, "order-1")
+	if err := pay(context.Background(), shopDB, spex, "order-1"); err != nil {
+		slog.Error("the order is not paid", "error", err)
+	}
 }

@@ -23,9 +23,10 @@ func main() {
 	if _, err := spex.Init(ctx, "order", "order-17"); err != nil {
 		log.Fatal(err)
 	}
-	for _, action := range []string{"checkout", "ship"} {
+	for i, action := range []string{"checkout", "ship"} {
+		version := uint64(2 + i) // in a service, from UPDATE ... RETURNING version
 		// Without a state, Spex works out where the action leads.
-		if _, err := spex.Transition(ctx, "order-17", action, ""); err != nil {
+		if _, err := spex.Transition(ctx, "order-17", action, "", client.WithVersion(version)); err != nil {
 			fmt.Println(err)
 		}
 	}

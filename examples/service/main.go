@@ -24,23 +24,34 @@ import (
 var order []byte
 
 // shop is the service. Its customers wait for the shop, and not for Spex.
-type shop struct{ spex *client.Client }
+type shop struct {
+	spex *client.Client
+	// versions stands for a column of the table of orders.
+	versions map[string]uint64
+}
 
-// report sends a step to Spex and returns at once. handle receives errors.
-func (s shop) report(ctx context.Context, order, action, state string) {
-	_ = s.spex.TransitionAsync(ctx, order, action, state)
+// update stands for: UPDATE orders SET status = $2, version = version + 1 WHERE id = $1 RETURNING version
+func (s shop) update(order string) (version uint64) {
+	s.versions[order]++
+	return s.versions[order]
+}
+
+// take changes an order, and reports the step without waiting for Spex. handle receives errors.
+func (s shop) take(ctx context.Context, order, action, state string) {
+	version := s.update(order)
+	_ = s.spex.TransitionAsync(ctx, order, action, state, client.WithVersion(version))
 }
 
 func (s shop) serve(ctx context.Context, order string, paid bool) {
 	_ = s.spex.InitAsync(ctx, "order", order)
 	// ... the customer chooses ...
-	s.report(ctx, order, "checkout", "pending")
+	s.take(ctx, order, "checkout", "pending")
 	if paid {
 		// ... take the money ...
-		s.report(ctx, order, "pay", "paid")
+		s.take(ctx, order, "pay", "paid")
 	}
 	// ... send the parcel: a bug, when nobody has paid ...
-	s.report(ctx, order, "ship", "shipped")
+	s.take(ctx, order, "ship", "shipped")
 }
 
 // dial returns the client. It does not wait for Spex either.
@@ -76,8 +87,9 @@ func main() {
 	defer spex.Close() // the directory keeps steps without an answer for the next start
 
 	ctx := context.Background()
+	s := shop{spex, map[string]uint64{}}
 	for _, paid := range []bool{true, false} {
-		shop{spex}.serve(ctx, "order-"+rand.Text(), paid)
+		s.serve(ctx, "order-"+rand.Text(), paid)
 	}
 	fmt.Println("2 orders served")
 

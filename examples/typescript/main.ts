@@ -56,9 +56,10 @@ show(must(await spex.POST("/v1/namespaces/{namespace}/instances", {
   params: { path: { namespace } },
   body: { spec: "invoice", id, event_time: now() },
 })));
-show(must(await step(id, { action: "send", data: { amount: "59.90" } })));
-show(must(await step(id, { to_state: "paid" }))); // Spex finds the action
-show(must(await step(id, { action: "pay", to_state: "paid" }))); // paid twice
+// In a service, each version comes from UPDATE ... RETURNING version. It proves the order of steps when two replicas race.
+show(must(await step(id, { action: "send", version: "2", data: { amount: "59.90" } })));
+show(must(await step(id, { to_state: "paid", version: "3" }))); // Spex finds the action
+show(must(await step(id, { action: "pay", to_state: "paid", version: "4" }))); // paid twice
 
 const history = must(await spex.GET("/v1/namespaces/{namespace}/instances/{id}/history", { params: { path: { namespace, id } } }));
 console.log("amount:", history.steps?.[1]?.data?.amount);

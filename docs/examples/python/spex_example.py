@@ -50,7 +50,8 @@ def call(method, path, body=None, patience=10.0):
 def run(order, steps):
     call("POST", "/instances", {"spec": "order", "id": order, "event_time": now(), "request_id": request_id()})
     for seq, (action, state) in enumerate(steps, start=2):
-        step = {"action": action, "to_state": state, "expected_seq": seq, "event_time": now(), "request_id": request_id()}
+        version = seq  # in a service, from UPDATE ... RETURNING version
+        step = {"action": action, "to_state": state, "version": version, "expected_seq": seq, "event_time": now(), "request_id": request_id()}
         answer = call("POST", "/instances/" + urllib.parse.quote(order, safe="") + "/transitions", step)
         print(order, seq, action, "->", state, answer["conformance"])
         if answer["explanation"]:
