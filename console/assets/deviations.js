@@ -1,6 +1,7 @@
 // What several pages show of the list of deviations. States, order and headline are those of the server.
 
 import { h, svg, name } from './dom.js';
+import { possibleMark } from './doubts.js';
 import { ago, count, moment } from './format.js';
 import { author, instanceLink, link, specLink, step } from './parts.js';
 
@@ -78,6 +79,18 @@ const groups = { cluster: 'Look at the cluster', source: 'Look at a source', rep
 
 // allBlindSpots returns what a response has not checked, in all states.
 export const allBlindSpots = found => [...found.blind_spots || [], ...found.marked_blind_spots || []];
+
+/** Reports whether a line of what was not checked is a possible deviation. @type {(b: {possible?: object}) => boolean} */
+export const isPossible = b => Boolean(b.possible);
+
+const possibleLine = (b, withSpec) => h(`li.${unsettled.includes(b.state) ? 'possible' : 'calm'}`, { 'data-key': b.id },
+  stateOf(b), ' ', possibleMark(), ': ', h('a.main', { href: linkTo(b) }, name(b.possible.title)),
+  h('small', null, withSpec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ' · '] : null,
+    h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, count(b.count, 'instance')), ' · ', b.id),
+  h('small', null, unsettled.includes(b.state) ? [name(b.possible.why), ' ', name(b.possible.remedy)] : decided(b) ?? name(b.remedy)));
+
+/** Lists possible deviations. @type {(spots: object[], withSpec?: boolean) => HTMLElement} */
+export const possibleList = (spots, withSpec = true) => h('ul.notes.possibles', null, spots.map(b => possibleLine(b, withSpec)));
 
 // headingOf says what there is to do about something that was not checked. A server of an earlier release gives no group.
 export function headingOf(b) {

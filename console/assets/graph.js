@@ -6,7 +6,7 @@ import { number } from './format.js';
 
 const lineHeight = 16, roomForActions = 5; // as in the package api/graph of the server
 
-export const signs = { violates: '✕', unknown: '◇', new: '+', withdrawn: '✓' };
+export const signs = { violates: '✕', unknown: '◇', possible: '?', new: '+', withdrawn: '✓' };
 
 const markOf = mark => ({ GRAPH_MARK_NEVER: 'never', GRAPH_MARK_VIOLATES: 'violates', GRAPH_MARK_UNKNOWN: 'unknown' })[mark] || 'taken';
 const id = (from, action, to) => JSON.stringify([from, action, to]);

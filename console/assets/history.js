@@ -1,6 +1,7 @@
 // The steps of a history, for the pages of an instance and of a deviation.
 
 import { h, name, visible } from './dom.js';
+import { possibleAtStep } from './doubts.js';
 import { clock, date, duration, moment } from './format.js';
 import { actionName, arrowOf } from './steptext.js';
 import { deviationLink, mark, step, styleOf } from './parts.js';
@@ -87,7 +88,9 @@ function reasons(spec, version, s, repeats, told) {
 
 const timeout = s => s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null;
 
-const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s);
+const possibleOf = s => s.possible_deviations ?? []; // a server before v0.7.0 sends none
+
+const lookOf = s => violatedBy(s).length || s.timed_out ? 'violates' : styleOf(s) || (possibleOf(s).length ? 'possible' : '');
 
 // line shows one step, or with fold the steps of a transaction.
 function line({ spec, spec_version: version }, { steps, fold }, before, longest, marked, told) {
@@ -102,7 +105,7 @@ function line({ spec, spec_version: version }, { steps, fold }, before, longest,
     h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, what, provenanceOf(s),
-      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), fold?.in_order ? null : revised(s), timeout(s)])));
+      steps.map((s, n) => [reasons(spec, version, s, steps.slice(0, n).some(styleOf), told), possibleOf(s).map(possibleAtStep), fold?.in_order ? null : revised(s), timeout(s)])));
 }
 
 // withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.

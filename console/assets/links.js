@@ -2,6 +2,7 @@
 
 import { h, name } from './dom.js';
 import { api, settings } from './api.js';
+import { doubtsOf } from './doubts.js';
 import { count } from './format.js';
 import { instanceLink, link, mark, specLink, styleOf, table } from './parts.js';
 import { findingsOf, violates } from './rules.js';
@@ -26,7 +27,7 @@ export async function loadLinks({ links = [] }, all, signal) {
 }
 
 const wrong = one => one.instance && violates(one.instance);
-const unsure = ({ instance: i, gone }) => i ? ['unknown', 'pending'].includes(styleOf(i)) || i.unchecked_rules.length > 0 || i.order_unknown || i.lacks_step : !gone;
+const unsure = ({ instance: i, gone }) => i ? ['unknown', 'pending'].includes(styleOf(i)) || doubtsOf(i).length > 0 : !gone;
 
 // lookOfLinks returns the class that the linked instances give to the headline of an instance.
 export const lookOfLinks = list => list.some(wrong) ? 'violates' : list.some(unsure) ? 'unknown' : '';

@@ -39,7 +39,7 @@ async function* read(fields, signal, onCursor, alive) {
   }
 }
 
-const kinds = ['DEVIATION', 'INITIALISED', 'TIMEOUT', 'RUN_VIOLATION', 'JOINT_DEVIATION', 'LOST_STEP', 'MODEL_MODE', 'RULE_BROKEN', 'RULE_OVERDUE', 'RULE_UNCHECKED', 'WITHDRAWN'].map(k => `REPORT_KIND_${k}`);
+const kinds = ['DEVIATION', 'INITIALISED', 'TIMEOUT', 'RUN_VIOLATION', 'JOINT_DEVIATION', 'LOST_STEP', 'MODEL_MODE', 'RULE_BROKEN', 'RULE_OVERDUE', 'RULE_UNCHECKED', 'WITHDRAWN', 'POSSIBLE_DEVIATION'].map(k => `REPORT_KIND_${k}`);
 
 // Live follows the reports of a namespace. It pauses while the page is hidden, and continues where it was.
 export class Live {

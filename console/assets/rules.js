@@ -2,7 +2,7 @@
 
 import { h, name } from './dom.js';
 import { api } from './api.js';
-import { count } from './format.js';
+import { labelsOf } from './doubts.js';
 import { link, mark, styleOf } from './parts.js';
 
 export const ruleLink = (spec, version, rule) => link(['specifications', spec, 'rule'], { version, name: rule });
@@ -36,34 +36,15 @@ export function particulars(explanation, rule) {
   return rest.replace(/^[:,.]? ?/, '');
 }
 
-export const orderUnknown = () => mark('unknown', 'order unknown', 'The order of its steps decides whether it deviates, and the clocks cannot tell');
-
-export const lacksStep = () => mark('unknown', 'lacks a step', 'What the missing step could explain is not checked');
-
-const whyMissing = {
-  refused: 'was refused', dropped: 'was dropped by its client', too_late: 'came too late to take its place', restore: 'may have been lost in a restore',
-};
-
-/**
- * missingText says which steps an instance lacks.
- * @param {{missing_steps: {action?: string, reason: string}[]}} i
- * @returns {string}
- */
-export function missingText(i) {
-  const steps = i.missing_steps.length ? i.missing_steps : [{ reason: 'too_late' }];
-  const texts = steps.map(m => `${m.action ? JSON.stringify(m.action) : 'a step'} ${whyMissing[m.reason] || 'was lost'}`);
-  return [...new Set(texts)].join(', and ');
-}
-
 // violates reports whether an instance has a violation of any kind.
 export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length);
 
 // findingsOf returns a line for each thing that is wrong with an instance, or was not checked.
 export const findingsOf = i => [
-  styleOf(i) && h('small', null, mark(styleOf(i))), i.lost && h('small.violates', null, count(i.lost, 'lost step')),
-  ...['broken', 'overdue', 'unchecked'].map(word => i[`${word}_rules`].length && h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', ')))),
-  i.order_unknown && h('small', null, orderUnknown()), i.lacks_step && h('small', null, lacksStep()),
+  styleOf(i) && h('small', null, mark(styleOf(i))),
+  ...['broken', 'overdue'].map(word => i[`${word}_rules`].length && h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', ')))),
   i.timed_out && h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out'),
+  ...labelsOf(i).map(label => h('small', null, label)),
 ].filter(Boolean);
 
 // selecting returns the expression for the instances of a version with a finding of a rule.

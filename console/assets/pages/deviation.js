@@ -7,6 +7,7 @@ import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
 import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
+import { possibleMark } from '../doubts.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
@@ -23,7 +24,7 @@ function named({ path, query }) {
 }
 const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
 
-export const title = ({ query }, { d, spot }) => spot ? 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
+export const title = ({ query }, { d, spot }) => spot ? spot.possible ? `Possible deviation: ${spot.possible.title}` : 'Not checked' : d && titleOf(d).textContent || query.name || 'Deviation';
 
 // loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
 async function loadRule(spec, { rules }, rule, version, signal) {
@@ -140,10 +141,12 @@ function absent(data, { path, query }) {
     command(`spex deviations${spec ? ` --spec ${quoted(spec)}` : ''}`)];
 }
 
-// notChecked is the page of a line of what was not checked.
+// notChecked is the page of a possible deviation, or of another line of what was not checked.
 function notChecked({ found, spot: b }) {
   const form = mayDecide(b.spec) ? triageForm({ heading: h('h2', 'Triage'), d: b }) : h('p.quiet', null, 'Your token may read, and not set the state of this line.');
-  return [headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]), missing(found),
+  const top = b.possible ? headline(lookOf(b), ['Possible deviation: ', name(b.possible.title)], [stateOf(b), ' ', possibleMark(), ', which is not proved'])
+    : headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]);
+  return [top, missing(found),
     h('div.split.detail', { 'data-key': b.id },
       h('div', null, h('p.explanation', null, name(b.text)), h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
         facts([Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)], b.last_time && ['Last', ago(b.last_time)]])),

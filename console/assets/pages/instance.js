@@ -2,13 +2,14 @@
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
+import { doubtsOf, fully, labelsOf } from '../doubts.js';
 import { ago, count, duration, moment } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
 import { dataOf, finding, historyOf, isSetAside, linesOf, shownSteps, timeOf, toRule } from '../history.js';
 import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
-import { lacksStep, missingText, orderUnknown, ruleMark, wordOf } from '../rules.js';
+import { ruleMark, wordOf } from '../rules.js';
 
 export const title = ({ path }) => path[1];
 const page = 300;
@@ -36,7 +37,7 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
   const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? '; ' : null, toRule(i.spec, i.spec_version, rule, titles.get(rule))]), '. '] : null;
   const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
   const timedOut = i.timed_out || steps.some(s => s.timed_out), wrong = timedOut || badges.length || i.lost || i.broken_rules.length || i.overdue_rules.length;
-  const linked = lookOfLinks(links), unchecked = i.unchecked_rules.length || i.order_unknown || i.lacks_step;
+  const linked = lookOfLinks(links), doubts = doubtsOf(i), unchecked = doubts.length > 0;
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
@@ -44,10 +45,9 @@ export function view({ instance: i, steps: stored, held, lost, links, first_kept
       rowsBreak ? [mark('violates', 'Existing rows break a rule', 'Rows that were there before Spex saw them change'), '. '] : null,
       styleOf(i) && (odd || !rowsBreak) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !wrong && !unchecked ? linked ? 'Its own steps are ok. ' : 'Each step of its history is ok. ' : null,
       timedOut ? [ruleMark('timeout', i.timed_out ? 'overdue' : 'timeout'), i.timed_out ? ': it has timed out. ' : ' at an earlier step. '] : null,
-      i.order_unknown ? [orderUnknown(), ': it is not checked. Its steps are correct in the order shown, but not by their event times, which are too close to trust. '] : null,
-      i.lacks_step ? [lacksStep(), `: ${missingText(i)}. What that could explain is not checked. `] : null,
-      ['broken', 'overdue', 'unchecked'].map(rules), i.lost ? [mark('violates', count(i.lost, 'lost step'), 'A held step could not be applied'), '. '] : null,
+      ['broken', 'overdue'].map(rules), labelsOf(i).map(label => [label, '. ']),
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.', aboutLinks(links)]),
+    doubts.map(fully),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
     facts([[i.adopted ? 'Adopted' : 'Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),

@@ -4,7 +4,7 @@ import { h, name } from '../dom.js';
 import { api, settings } from '../api.js';
 import { ago, count, moment, number } from '../format.js';
 import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
-import { allBlindSpots, blindSpots, course, firstOf, headlineOf, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, stateOf, titleOf, upgrade } from '../deviations.js';
+import { allBlindSpots, blindSpots, course, firstOf, headlineOf, isPossible, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, possibleList, stateOf, titleOf, upgrade } from '../deviations.js';
 import { commandOf, countIn, filters, requestOf, toView } from '../filters.js';
 import { boxOf, boxOfAll, holdStill, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
@@ -40,8 +40,18 @@ const accountList = all => h('ul.notes', null, all.map(a => h('li', { 'data-key'
   name(a.spec || 'Any specification'), `: ${number(a.received)} from `, name(a.reporter),
   h('small', null, `${number(a.judged)} judged, ${number(a.ignored)} ignored${reasons(a.ignored_reasons)}, ${number(a.unchecked)} unchecked${reasons(a.unchecked_reasons)}`))));
 
+function possible(found) {
+  const all = allBlindSpots(found).filter(isPossible);
+  return all.length ? h('section', { 'data-key': 'possible' }, h('h2', null, 'Possible deviations', h('small', null, number(all.length))), some(all, possibleList)) : null;
+}
+
+function notChecked(found) {
+  const all = allBlindSpots(found).filter(b => !isPossible(b));
+  return all.length ? h('section', { 'data-key': 'blind' }, h('h2', null, 'Not checked'), some(all, blindSpots)) : null;
+}
+
 const beside = (found, checked) => h('aside', null,
-  allBlindSpots(found).length ? h('section', { 'data-key': 'blind' }, h('h2', null, 'Not checked'), some(allBlindSpots(found), spots => blindSpots(spots))) : null,
+  notChecked(found),
   checked.length ? h('section', { 'data-key': 'checked' }, h('h2', null, 'Checked'), some(checked, checkedList)) : null,
   found.accounts?.length ? h('section', { 'data-key': 'accounts' }, h('h2', null, 'Received'), some(found.accounts, accountList)) : null,
   found.changes.length ? h('section', { 'data-key': 'changes' }, h('h2', null, 'Who changed what'), h('ul.changes', null, found.changes.map(c => change(c)))) : null);
@@ -100,6 +110,6 @@ export function view(found, { query }) {
   }
   const controls = filters(query, found.facets, found.specs ?? checked.map(c => c.spec));
   return h('div', null, top,
-    h('div.split.list', { 'data-key': 'list' }, h('div', null, controls, rows(found, query), selectionBar()), beside(found, checked)),
+    h('div.split.list', { 'data-key': 'list' }, h('div', null, controls, rows(found, query), selectionBar(), possible(found)), beside(found, checked)),
     command(commandOf(query)));
 }

@@ -1,6 +1,7 @@
 """Dropped and refused steps. Runs under spex dev with docs/examples/order.yaml."""
 
 import json
+import re
 import tempfile
 import threading
 import unittest
@@ -13,6 +14,8 @@ from spex_client import Spex, SpexError
 from spex_client._transport import Transport
 
 MAX_BYTES = 5000
+PAY_DROPPED = 'the step "pay" was dropped by its client.'
+PAY_REFUSED = 'the step "pay" was refused.'
 HUGE = {"note": "\0" * 1000}  # Spex would take it, but its JSON does not fit into the queue
 
 
@@ -32,7 +35,8 @@ class MissingTest(unittest.TestCase):
         self.assertTrue(spex.flush(60))
         with self.assertRaises(AssertionError) as caught:
             spex.verify(id)
-        self.assertEqual(str(caught.exception).splitlines()[0], f"{id}: a step is missing: {what}")
+        lacks = re.findall(f"^{id}: not checked: It lacks (.*?)(?: of \\S+)?, which (.*)", str(caught.exception), re.M)
+        self.assertEqual([f"{step} {why}" for step, why in lacks], [what])
 
     def fake_server(self, reason_for_names: str = "") -> list[dict[str, Any]]:
         """Return the list of the steps, counts and names that arrive."""
@@ -59,13 +63,13 @@ class MissingTest(unittest.TestCase):
         id = self.checkout(spex)
         spex.step(id, "pay", data=HUGE, request_id="p")
         self.assertEqual(spex.check(id, "ship", version=2, timeout=60).conformance, "unchecked")
-        self.assert_lacks(spex, id, "pay (dropped)")
+        self.assert_lacks(spex, id, PAY_DROPPED)
         spex.check(id, "pay", request_id="p", version=1, timeout=60)
         spex.verify(id)
 
     def test_steps_behind_a_refused_one_arrive(self) -> None:
         spex = self.client()
-        for action, what in (("pay", "pay (refused)"), ("pay\0", "any action (dropped)")):
+        for action, what in (("pay", PAY_REFUSED), ("pay\0", "a step was dropped by its client.")):
             with spex._courier().queue.lock:  # one batch
                 id = self.checkout(spex)
                 spex.step(id, action, request_id="checkout")
@@ -75,7 +79,7 @@ class MissingTest(unittest.TestCase):
 
     def test_a_reused_request_id_leaves_one_mark(self) -> None:
         spex = self.client()
-        for action, what in (("pay", "pay (refused)"), ("ship", "ship (refused)")):
+        for action, what in (("pay", PAY_REFUSED), ("ship", 'the step "ship" was refused.')):
             id = self.checkout(spex)
             spex.step(id, "pay", request_id="1")
             spex.step(id, action, request_id="1", state="shipped")
@@ -128,6 +132,6 @@ class MissingTest(unittest.TestCase):
                 id = self.checkout(spex)
                 spex.step(id, "pay", data=HUGE)
                 self.assertFalse(any("pay" in file.read_text() for file in Path(directory).glob("*.steps")))
-                self.assert_lacks(self.client(directory=directory), id, "pay (dropped)")
+                self.assert_lacks(self.client(directory=directory), id, PAY_DROPPED)
             spex.close(60)
             self.assertEqual(list(Path(directory).iterdir()), [])

@@ -15,6 +15,8 @@ import { type Options, Spex } from "@spexio/client";
 type Item = { id?: string; action?: string; spec?: string; count?: number; steps?: Item[] };
 
 const HUGE = { meta: { note: "x".repeat(8000) }, data: {} }; // more than the queue takes
+const PAY_DROPPED = 'the step "pay" was dropped by its client.';
+const PAY_REFUSED = 'the step "pay" was refused.';
 const timeoutMs = 60_000;
 
 function client(options?: Options): Spex {
@@ -31,7 +33,13 @@ function checkout(spex: Spex): string {
 async function assertLacks(spex: Spex, id: string, what: string): Promise<void> {
   assert.ok(await spex.flush(timeoutMs));
   const message = await spex.verify(id).catch((error) => error.message);
-  assert.equal(message?.split("\n")[0], `${id}: a step is missing: ${what}`);
+  const lacks = String(message).matchAll(
+    new RegExp(`^${id}: not checked: It lacks (.*?)(?: of \\S+)?, which (.*)`, "gm"),
+  );
+  assert.deepEqual(
+    [...lacks].map(([, step, why]) => `${step} ${why}`),
+    [what],
+  );
 }
 
 async function untilWaiting(spex: Spex, entries: number): Promise<void> {
@@ -61,14 +69,14 @@ test("a dropped step excuses the next until it comes", async () => {
   const id = checkout(spex);
   const requestId = spex.step(id, "pay", HUGE);
   assert.equal((await spex.check(id, "ship", { version: 2, timeoutMs })).conformance, "unchecked");
-  await assertLacks(spex, id, "pay (dropped)");
+  await assertLacks(spex, id, PAY_DROPPED);
   await spex.check(id, "pay", { requestId, version: 1, timeoutMs });
   await spex.verify(id);
 });
 
 test("steps behind a refused one arrive", async () => {
   const spex = client();
-  for (const [action, what] of Object.entries({ pay: "pay (refused)", "pay\0": "any action (dropped)" })) {
+  for (const [action, what] of Object.entries({ pay: PAY_REFUSED, "pay\0": "a step was dropped by its client." })) {
     const id = checkout(spex);
     spex.step(id, action, { requestId: "checkout" });
     spex.step(id, "ship");
@@ -79,7 +87,7 @@ test("steps behind a refused one arrive", async () => {
 
 test("a reused request id leaves one mark", async () => {
   const spex = client();
-  for (const [action, what] of Object.entries({ pay: "pay (refused)", ship: "ship (refused)" })) {
+  for (const [action, what] of Object.entries({ pay: PAY_REFUSED, ship: 'the step "ship" was refused.' })) {
     const id = checkout(spex);
     spex.step(id, "pay", { requestId: "1" });
     spex.step(id, action, { requestId: "1", state: "shipped" });
@@ -93,7 +101,7 @@ test("a closed client names a step that it drops", async () => {
   await spex.close(timeoutMs);
   spex.step(id, "pay", HUGE);
   await untilWaiting(spex, 0);
-  await assertLacks(client(), id, "pay (dropped)");
+  await assertLacks(client(), id, PAY_DROPPED);
 });
 
 test("a refused beginning is named", async () => {
@@ -143,7 +151,7 @@ test("a name is on disk at once and apart from the steps", async (t) => {
   spex.step(id, "pay", HUGE);
   cpSync(directory, copy, { recursive: true }); // what a kill would leave
   assert.ok(readdirSync(copy).map(extname).includes(".missing"));
-  await assertLacks(client({ directory: copy }), id, "pay (dropped)");
+  await assertLacks(client({ directory: copy }), id, PAY_DROPPED);
   assert.ok(await spex.close(timeoutMs));
   assert.deepEqual(readdirSync(directory), []);
 });
