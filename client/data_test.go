@@ -186,3 +186,23 @@ func TestWatchLeavesOutKindsThatAnOldServerRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchKeepsEveryKindThatAnOldServerKnows(t *testing.T) {
+	all := []ReportKind{ReportTimeout, ReportWithdrawn, ReportPossibleDeviation}
+	for known := 1; known <= len(all); known++ {
+		w := newWatchNet(t, "a:1")
+		n := w.nodes["a:1"]
+		n.conduct = func(r *spexv1.WatchRequest, s grpc.ServerStreamingServer[spexv1.WatchResponse]) (bool, error) {
+			if slices.Max(r.Kinds) > all[known-1] {
+				return true, status.Error(codes.InvalidArgument, "unknown kind")
+			}
+			return true, s.Send(&spexv1.WatchResponse{Cursor: "1", Reports: []*spexv1.Report{{Kind: ReportTimeout}}})
+		}
+		for _, err := range w.client.Watch(t.Context(), WatchOptions{Kinds: all}) {
+			if asked := n.requests(); err != nil || !slices.Equal(asked[len(asked)-1].Kinds, all[:known]) {
+				t.Errorf("a server that knows %v was asked %v: %v", all[:known], asked, err)
+			}
+			break
+		}
+	}
+}

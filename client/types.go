@@ -14,7 +14,8 @@ type (
 	StepResponse = spexv1.StepResponse
 	// Applied is the answer of ApplyYAML and ApplySpecification.
 	Applied = spexv1.ApplySpecificationResponse
-	// Instance is an instance as Get and List return it.
+	// Instance is an instance as Get and List return it. Its field NotChecked has every reason for which it is not fully checked, and
+	// is nil from a server before v0.7.0.
 	Instance = spexv1.Instance
 	// Step is a step of a history.
 	Step = spexv1.Step
@@ -24,6 +25,8 @@ type (
 	RunViolation = typesv1.RunViolation
 	// Finding is what a rule, or the timeout of a state, found at a step.
 	Finding = typesv1.Finding
+	// PossibleDeviation is a fault that an instance has by the versions and times of its steps, and that the evidence does not prove.
+	PossibleDeviation = typesv1.PossibleDeviation
 	// Specification is the argument of ApplySpecification.
 	Specification = typesv1.Specification
 	// Transition is a step from one state to another, of a specification or a model.
@@ -93,6 +96,8 @@ const (
 	ReportRuleUnchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
 	// ReportWithdrawn: a late step was in time, so the timeout or overdue rule with the same instance, seq and rule was wrong.
 	ReportWithdrawn = typesv1.ReportKind_REPORT_KIND_WITHDRAWN
+	// ReportPossibleDeviation: an instance has got a possible deviation, which the field Possible describes. No report tells of its end.
+	ReportPossibleDeviation = typesv1.ReportKind_REPORT_KIND_POSSIBLE_DEVIATION
 	// ReportInitialised: an instance began.
 	ReportInitialised = typesv1.ReportKind_REPORT_KIND_INITIALISED
 	// ReportDeleted: an instance was deleted on request.

@@ -225,20 +225,31 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 }
 
+// newerKinds has the kinds of reports that releases have added, those of the newest release first.
+var newerKinds = [][]ReportKind{
+	{ReportPossibleDeviation},
+	{ReportRuleBroken, ReportRuleOverdue, ReportRuleUnchecked, ReportWithdrawn},
+}
+
 // connect watches over one connection until it fails, and returns nil when the program has left
 // the loop. answered reports whether the server answered.
 func (w *watcher) connect(ctx context.Context, ep *endpoint) (answered bool, err error) {
-	answered, err = w.read(ctx, ep, w.request())
-	if answered || err == nil || !fromRPC(err).Is(ErrInvalidArgument) {
-		return answered, err
-	}
-	// A server of an earlier release refuses the kinds of rules. No such reports are made while it is in the cluster.
 	req := w.request()
-	req.Kinds = slices.DeleteFunc(slices.Clone(req.Kinds), func(k ReportKind) bool { return k >= ReportRuleBroken && k <= ReportWithdrawn })
-	if len(req.Kinds) == 0 || len(req.Kinds) == len(w.opts.Kinds) {
-		return false, err
+	answered, err = w.read(ctx, ep, req)
+	// A server of an earlier release refuses the kinds that it does not know. No such reports are made while it is in the cluster.
+	for _, newer := range newerKinds {
+		if answered || err == nil || !fromRPC(err).Is(ErrInvalidArgument) {
+			break
+		}
+		older := slices.DeleteFunc(slices.Clone(req.Kinds), func(k ReportKind) bool { return slices.Contains(newer, k) })
+		if len(older) == 0 || len(older) == len(req.Kinds) {
+			continue
+		}
+		req = w.request()
+		req.Kinds = older
+		answered, err = w.read(ctx, ep, req)
 	}
-	return w.read(ctx, ep, req)
+	return answered, err
 }
 
 // read is connect for one request.

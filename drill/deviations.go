@@ -23,6 +23,16 @@ type Deviation struct {
 	What, Why string
 	// Title is the title in the list of deviations. If it is set, a report for people shows it in place of What.
 	Title string
+	// Possible is set for a possible deviation: a missing step or another order of the steps could explain it.
+	Possible bool
+}
+
+// Possible is a possible deviation with all its instances in a window.
+type Possible struct {
+	// First is the report about the first instance.
+	First Deviation
+	// Instances is the number of instances that got it. A late step may have cleared some of them since.
+	Instances int
 }
 
 // MaxDeviations is how many deviations of each window are kept. The others are only counted.
@@ -33,9 +43,30 @@ type Found struct {
 	// Count is the number of deviations. First has the first ones, at most MaxDeviations.
 	Count int
 	First []Deviation
+	// Possible has the first possible deviations, at most MaxDeviations, each with another ID. They are no part of Count.
+	Possible []Possible
+}
+
+func (f Found) clone() Found {
+	return Found{Count: f.Count, First: slices.Clone(f.First), Possible: slices.Clone(f.Possible)}
+}
+
+func (f *Found) addPossible(p Possible) {
+	i := slices.IndexFunc(f.Possible, func(known Possible) bool {
+		return known.First.ID == p.First.ID && known.First.Namespace == p.First.Namespace
+	})
+	if i >= 0 {
+		f.Possible[i].Instances += p.Instances
+	} else if len(f.Possible) < MaxDeviations {
+		f.Possible = append(f.Possible, p)
+	}
 }
 
 func (f *Found) add(d Deviation) {
+	if d.Possible {
+		f.addPossible(Possible{First: d, Instances: 1})
+		return
+	}
 	if f.Count++; len(f.First) < MaxDeviations {
 		f.First = append(f.First, d)
 	}
@@ -121,15 +152,18 @@ func (d *Deviations) InFaults() int {
 func (w *Windows) Sorted(faults []Fault) *Deviations {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	d := &Deviations{ByFault: make([]Found, len(faults)), Outside: Found{w.outside.Count, slices.Clone(w.outside.First)}}
+	d := &Deviations{ByFault: make([]Found, len(faults)), Outside: w.outside.clone()}
 	for _, in := range w.windows {
 		i := slices.IndexFunc(faults, func(f Fault) bool { return f.Begin == in.begin })
 		if i >= 0 {
-			d.ByFault[i] = Found{in.found.Count, slices.Clone(in.found.First)}
+			d.ByFault[i] = in.found.clone()
 			continue
 		}
 		d.Outside.Count += in.found.Count
 		d.Outside.First = append(d.Outside.First, in.found.First...)
+		for _, p := range in.found.Possible {
+			d.Outside.addPossible(p)
+		}
 	}
 	d.Outside.First = d.Outside.First[:min(len(d.Outside.First), MaxDeviations)]
 	return d

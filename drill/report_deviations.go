@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // maxShown is how many deviations of one window WriteText lists.
@@ -53,30 +54,37 @@ func (f Fault) target() string {
 }
 
 func (f Found) summary() string {
-	switch f.Count {
-	case 0:
-		return "no deviation"
-	case 1:
-		return "1 deviation"
+	text := "no deviation"
+	if f.Count > 0 {
+		text = wording.Count(f.Count, "deviation")
 	}
-	return fmt.Sprintf("%d deviations", f.Count)
+	if len(f.Possible) > 0 {
+		text += ", and " + wording.Count(len(f.Possible), "possible deviation")
+	}
+	return text
 }
 
-// write lists the deviations, one on each line. Each explanation stands once, below the
+// write lists the deviations and then the possible ones, one on each line. Each explanation stands once, below the
 // first deviation that has it.
 func (f Found) write(b *strings.Builder) {
 	told := map[string]bool{"": true}
-	for i, d := range f.First {
-		if i == maxShown {
-			break
-		}
-		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(cmp.Or(d.Title, d.What)))
+	line := func(d Deviation, more string) {
+		fmt.Fprintf(b, "  %s  %s/%s  %s#%d  %s%s\n", rounded(d.At), termtext.Visible(d.Namespace), termtext.Visible(d.Spec), termtext.Visible(d.Instance), d.Seq, termtext.Visible(cmp.Or(d.Title, d.What)), more)
 		if !told[d.Why] {
 			fmt.Fprintf(b, "      %s\n", termtext.Visible(d.Why))
 			told[d.Why] = true
 		}
 	}
+	for _, d := range f.First[:min(len(f.First), maxShown)] {
+		line(d, "")
+	}
 	if f.Count > maxShown {
 		fmt.Fprintf(b, "  and %d more\n", f.Count-maxShown)
+	}
+	for _, p := range f.Possible[:min(len(f.Possible), maxShown)] {
+		line(p.First, " ("+wording.Count(p.Instances, "instance")+")")
+	}
+	if len(f.Possible) > maxShown {
+		fmt.Fprintf(b, "  and %s\n", wording.Count(len(f.Possible)-maxShown, "more possible deviation"))
 	}
 }

@@ -21,8 +21,8 @@ type specStep struct {
 	step model.Transition
 }
 
-// reportDeviations prints the deviations that fail a gate, with their tests, and the rules that checked nothing. It returns whether
-// one of them fails the run whatever the other tests do.
+// reportDeviations prints the deviations that fail a gate, with their tests, the possible deviations, and the rules that checked
+// nothing. It returns whether one of them fails the run whatever the other tests do.
 func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violated bool, err error) {
 	resp, err := m.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, WithEnded: true})
 	if err != nil {
@@ -46,6 +46,10 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		if b.GetSpec() != "" {
 			prefix += b.GetSpec() + ": "
 		}
+		if b.GetPossible() != nil {
+			c.reportPossible(prefix, b, fails)
+			continue
+		}
 		if fails {
 			prefix += "NOT CHECKED: "
 		}
@@ -67,6 +71,19 @@ func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violat
 		}
 	}
 	return len(reasons) > 0, nil
+}
+
+// reportPossible prints a possible deviation with its test, also if it does not fail the run.
+func (c *config) reportPossible(prefix string, b *spexv1.BlindSpot, fails bool) {
+	p := b.GetPossible()
+	count := wording.Count(b.GetCount(), "instance")
+	if last := b.GetExample().GetInstance(); last != "" {
+		count += ", last " + ids.describe(last)
+	}
+	fmt.Fprintf(c.output, "%sPOSSIBLE DEVIATION: %s (%s)\n  %s\n  %s\n", prefix, termtext.Visible(p.GetTitle()), count, p.GetWhy(), p.GetRemedy())
+	if !fails {
+		fmt.Fprintln(c.output, "  It fails the run only with the option FailOnUnchecked.")
+	}
 }
 
 // scope leaves to compareModels the steps that are learned, new or unclear, and whether the tests took enough steps.

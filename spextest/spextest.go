@@ -10,7 +10,8 @@
 // transitions that no test has taken.
 //
 // The run also fails for a forbidden step, a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even
-// if only some of them ran, unless on_error accepts it. Unchecked rules are printed, and fail the run only with FailOnUnchecked.
+// if only some of them ran, unless on_error accepts it. Possible deviations and unchecked rules are printed, and fail the run only
+// with FailOnUnchecked.
 //
 // The run fails when a step is still held at the end, or an asynchronous step was refused, for example for an unknown specification or
 // instance: nothing has checked that step. A refused synchronous step only returns its error, and does not fail the run.
@@ -175,9 +176,9 @@ func Merge() Option { return func(c *config) { c.merge = true } }
 // `go test` of several packages shows the report only with -v.
 func ReportOnly() Option { return func(c *config) { c.report = true } }
 
-// FailOnUnchecked also fails the run if something was not checked, like the flag --fail-on-unchecked of the commands: a rule lacked a
-// value, a rule has decided nothing, or a specification had no step. The last two do not fail a run that leaves tests out or uses Shared
-// or Merge, since other tests may take those steps. ReportOnly overrides this option.
+// FailOnUnchecked also fails the run if something was not checked, like the flag --fail-on-unchecked of the commands: there is a
+// possible deviation, a rule lacked a value, a rule has decided nothing, or a specification had no step. The last two do not fail a run
+// that leaves tests out or uses Shared or Merge, since other tests may take those steps. ReportOnly overrides this option.
 func FailOnUnchecked() Option { return func(c *config) { c.failUnchecked = true } }
 
 // Draw writes a picture (NAME.svg) of what the tests did to a directory, for each specification. Steps that the

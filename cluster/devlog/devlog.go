@@ -1,4 +1,4 @@
-// Package devlog logs the steps that deviate and the findings of rules, each kind once, and at a limited rate.
+// Package devlog logs the steps that deviate, the findings of rules and possible deviations, each kind once, and at a limited rate.
 package devlog
 
 import (
@@ -45,6 +45,8 @@ type loggedStep struct {
 	consequence bool
 	// rule and result are set instead of the transition for the findings of a rule.
 	rule, result string
+	// possible is set for a possible deviation, which has a transition or a rule.
+	possible possibleKey
 }
 
 // repetitions counts how often a step was repeated since the last log line about the step.
@@ -101,6 +103,10 @@ func (l *Log) Take(reports []*statev1.ReportRecord, explain func(*statev1.Report
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range reports {
+		if r.GetPossible() != nil {
+			l.takePossibleLocked(r)
+			continue
+		}
 		if r.GetFinding() != nil {
 			l.takeFindingLocked(r)
 			continue
@@ -131,6 +137,20 @@ func (l *Log) Take(reports []*statev1.ReportRecord, explain func(*statev1.Report
 		l.log.Log(context.Background(), level, text, "namespace", key.namespace, "spec", key.spec, "instance", ref.ID, "seq", ref.Seq,
 			"step", transitionOf(r.GetTransition()).String(), "conformance", c, "why", why)
 	}
+}
+
+// countLocked counts a step, and reports whether it is the first of its key and has room for a line.
+func (l *Log) countLocked(key loggedStep, ref fsm.StepRef) bool {
+	if seen := l.logged[key]; seen != nil {
+		seen.last = ref
+		seen.count++
+		return false
+	}
+	if !l.lines.allows(key.specName, 1) {
+		return false
+	}
+	l.logged[key] = &repetitions{last: ref}
+	return true
 }
 
 func keyOf(r *statev1.ReportRecord) loggedStep {
@@ -199,6 +219,10 @@ func (l *Log) sumUp() {
 }
 
 func (l *Log) logRepetitions(key loggedStep, r *repetitions) {
+	if key.possible != (possibleKey{}) {
+		l.log.Info("more instances have a possible deviation that was logged before", append(key.possibleAttrs(), "times", r.count, "last_instance", r.last.ID)...)
+		return
+	}
 	if key.rule != "" {
 		l.log.Info("a rule had more findings like one that was logged before", "namespace", key.namespace, "spec", key.spec, "rule", key.rule, "result", key.result, "times", r.count, "last_instance", r.last.ID)
 		return

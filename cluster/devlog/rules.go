@@ -28,15 +28,10 @@ func (l *Log) takeFindingLocked(r *statev1.ReportRecord) {
 		return // timeouts are not logged
 	}
 	key := loggedStep{specName: specName{r.GetSpec().GetNamespace(), r.GetSpec().GetName()}, rule: f.GetRule(), result: line.result}
-	if seen := l.logged[key]; seen != nil {
-		seen.last = ref
-		seen.count++
+	getsLine := l.countLocked(key, ref)
+	if !getsLine {
 		return
 	}
-	if !l.lines.allows(key.specName, 1) {
-		return
-	}
-	l.logged[key] = &repetitions{last: ref}
 	attrs := []any{"namespace", key.namespace, "spec", key.spec, "instance", ref.ID, "seq", ref.Seq, "action", f.GetAction(), "rule", key.rule, "result", key.result}
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED {
 		attrs = append(attrs, "reason", strings.ToLower(strings.TrimPrefix(f.GetReason().String(), "UNCHECKED_REASON_")), "field", f.GetField())

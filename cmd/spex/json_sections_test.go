@@ -45,7 +45,8 @@ var jsonCommands = []jsonSection{
 	{"model history", "model.modelHistoryJSON", ""},
 	{"deviations", "[]model.deviationJSON", "Those that are back come first, then steps, rules, timeouts and lost steps, each by count.\n" +
 		"A violated rule has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
-		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
+		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding.\n" +
+		"Possible deviations are only in the document of `--summary`."},
 	{"deviations --summary", "model.summaryJSON", ""},
 	{"deviations mark", "model.markedJSON", ""},
 	{"deviations assign", "model.markedJSON", ""},
@@ -108,6 +109,7 @@ var jsonObjects = []jsonSection{
 	{"Held step", "instance.heldStepJSON", "A step that [waits for others](../producers.md#name-what-a-step-follows-from)."},
 	{"Outcome", "view.OutcomeJSON", "Whether a step was fine."},
 	{"Finding", "view.RuleFindingJSON", "What a rule, or the timeout of a state, found at a step."},
+	{"Possible deviation", "view.PossibleJSON", "A fault by the versions and times of the steps that is not proved."},
 	{"Deviation", "model.deviationJSON", "One element of [the list](../deviations.md)."},
 	{"Summary", "view.VerdictJSON", "It sums up the deviations, and what was not checked."},
 	{"Standing", "view.StandingJSON", "How a specification stands after a command."},

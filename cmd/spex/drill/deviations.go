@@ -25,6 +25,7 @@ var drillKinds = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
 	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
 	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE, typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
+	typesv1.ReportKind_REPORT_KIND_POSSIBLE_DEVIATION,
 }
 
 // describer turns a report into a deviation without its time. It returns false if the report is not
@@ -178,7 +179,9 @@ func (d *drillWatch) count(r client.Report) {
 	if deviation, ok := d.describe(r); ok {
 		deviation.At, _ = d.since(r.GetTime().AsTime().Add(d.late))
 		d.windows.Add(deviation)
-		d.kinds[drill.Deviation{Namespace: deviation.Namespace, Spec: deviation.Spec, ID: deviation.ID, Kind: deviation.Kind}] = true
+		if !deviation.Possible {
+			d.kinds[drill.Deviation{Namespace: deviation.Namespace, Spec: deviation.Spec, ID: deviation.ID, Kind: deviation.Kind}] = true
+		}
 	}
 }
 
@@ -210,6 +213,8 @@ type gates struct {
 	dead error
 	// open is set if deadlines or timeouts were not judged. That fails no gate: under traffic, some are always open.
 	open bool
+	// possible is the number of possible deviations that are open or back. They fail only --fail-on-unchecked.
+	possible int
 }
 
 // gates adds to the result what was checked, and decides both gates.
@@ -234,6 +239,9 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 	if after != nil {
 		noStep := "nothing was checked: " + d.noStep()
 		found.Checked, _ = after.since(d.before)
+		after.dropCleared(found)
+		possible := after.possible()
+		found.Checked, g.possible = append(found.Checked, possible...), len(possible)
 		failing = d.failing(found, after)
 		g.idle, g.deviation = after.gate(triage.Gates{Deviation: true}, d.before, noStep)
 		_, g.unchecked = after.gate(triage.Gates{Unchecked: true}, d.before, noStep)

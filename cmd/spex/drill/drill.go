@@ -74,7 +74,8 @@ As with 'spex cluster shards', that cannot be undone.
 
 If no node of the cluster has the name of an agent, that agent breaks a service of yours.
 For each fault the report lists which of your instances deviated from their specification,
-from the beginning of the fault until --settle after everything ran again.
+from the beginning of the fault until --settle after everything ran again. It also lists
+possible deviations, which fail only --fail-on-unchecked: give both gates.
 
 With --no-load the drill breaks only such services. It starts no clients, writes nothing to
 the cluster, and does not check Spex itself. It implies --fail-on-deviation, and also ends
@@ -95,7 +96,7 @@ undone.`,
 		Example: `  spex drill --dev
   spex drill --dev --shards 3 --split-to 9
   spex drill --agent n1=http://127.0.0.1:7391 --agent n2=http://127.0.0.1:7392 --token-file token --count 20
-  spex drill --no-load --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s
+  spex drill --no-load --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s --fail-on-deviation --fail-on-unchecked
   spex drill --ask --faults isolate --html drill.html`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -143,7 +144,7 @@ undone.`,
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
 	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault, unless that is known or on_error accepts it, or if none took a step")
 	fl.BoolVar(&f.expireDeadlines, "expire-deadlines", false, "count the deadlines and timeouts that are open at the end as missed, if their instances began before the last fault ended")
-	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also when anything of your specifications was not checked, or if none of your instances took a step")
+	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also for a possible deviation, when anything else of your specifications was not checked, or if none of your instances took a step")
 	f.breaks = func() (flag string) {
 		for _, name := range []string{"faults", "count", "hold", "settle"} {
 			if fl.Changed(name) {

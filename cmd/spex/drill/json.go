@@ -68,6 +68,14 @@ type drillFaultJSON struct {
 type drillFoundJSON struct {
 	Count int                  `json:"count"` // how many there were
 	First []drillDeviationJSON `json:"first"` // the first 100
+
+	Possible []drillPossibleJSON `json:"possible"` // the first 100 possible deviations, which `count` leaves out
+}
+
+// drillPossibleJSON is a possible deviation, as the first of its instances in a period got it.
+type drillPossibleJSON struct {
+	drillDeviationJSON
+	Instances int `json:"instances"` // how many instances got it in the period
 }
 
 type drillDeviationJSON struct {
@@ -101,9 +109,14 @@ type drillViolationJSON struct {
 func inMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 func drillFound(f drill.Found) *drillFoundJSON {
-	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, func(d drill.Deviation) drillDeviationJSON {
-		return drillDeviationJSON{inMillis(d.At), d.Kind, d.Namespace, d.Spec, d.Instance, d.Seq, d.What, cli.Optional(d.Why), d.ID}
-	})}
+	possible := cli.MapSlice(f.Possible, func(p drill.Possible) drillPossibleJSON {
+		return drillPossibleJSON{drillDeviation(p.First), p.Instances}
+	})
+	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, drillDeviation), possible}
+}
+
+func drillDeviation(d drill.Deviation) drillDeviationJSON {
+	return drillDeviationJSON{inMillis(d.At), d.Kind, d.Namespace, d.Spec, d.Instance, d.Seq, d.What, cli.Optional(d.Why), d.ID}
 }
 
 func drillReport(r *drill.Report) ReportJSON {

@@ -89,6 +89,9 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 		_ = report.WriteText(w)
 		if result == nil {
 			cli.Printf(w, "PASSED: steps were checked after each fault, and no deviation during the faults fails the drill.\n")
+			if g.possible > 0 {
+				cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))
+			}
 			if g.open {
 				cli.Println(w, "The deadlines and timeouts that were still open are not part of this result: see NOT JUDGED above.")
 			}

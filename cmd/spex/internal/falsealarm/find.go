@@ -49,6 +49,8 @@ func FindDeviation(ctx context.Context, a *cli.App, c *client.Client, specName, 
 		return FindDeviation(ctx, a, c, specName, found[0].GetId())
 	case len(found) == 1:
 		return found[0], nil
+	case slices.ContainsFunc(triage.AllBlindSpots(resp), func(b *spexv1.BlindSpot) bool { return b.GetId() == text && view.IsPossible(b) }):
+		return nil, cli.AnswerNo("%s is only a possible deviation: 'spex deviations %[1]s' says what would decide it", text)
 	case slices.ContainsFunc(triage.AllBlindSpots(resp), func(b *spexv1.BlindSpot) bool { return b.GetId() == text }):
 		return nil, cli.AnswerNo("%s is no deviation, but something that was not checked: 'spex deviations %[1]s' says what ends it", text)
 	case specName != "":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -34,8 +35,10 @@ func printExample(ctx context.Context, a *cli.App, c *client.Client, id string, 
 	}
 	out := exampleJSON{Example: examples.Write(in, history, s)}
 	out.Problem = problemOf(out.Example, s)
-	if in.GetLacksStep() || in.GetHeld() > 0 {
+	if described := InstanceToJSON(in); hasDoubt(described.NotChecked, doubtLacks, doubtHeld) {
 		a.Warnf("%s has missing or held steps, which the example does not show: add them by hand", id)
+	} else if len(described.NotChecked) > 0 {
+		a.Warnf("%s is not fully checked, so compare the example with what has happened: %s", id, strings.Join(described.doubtLabels(), ", "))
 	}
 	if out.Problem != "" {
 		hint := "'spex spec test' shows where"

@@ -4,20 +4,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cmd/spex/internal/view"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestNoteOfHeldSteps: for steps that wait only for each other, the note names no missing request.
 func TestNoteOfHeldSteps(t *testing.T) {
-	since := view.JSONTime(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC))
+	since := timestamppb.New(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC))
 	for _, tt := range []struct {
-		instance InstanceJSON
+		instance *spexv1.Instance
 		want     string
 	}{
-		{InstanceJSON{Held: 2, HeldSince: since, WaitsFor: []string{"payment-9", "parcel-4"}}, "2 steps held since 2030-01-02 03:04:05Z for payment-9, parcel-4"},
-		{InstanceJSON{Held: 2, HeldSince: since}, "2 steps held since 2030-01-02 03:04:05Z"},
+		{&spexv1.Instance{Held: 2, HeldSince: since, WaitsFor: []string{"payment-9", "parcel-4"}}, "2 steps held since 2030-01-02 03:04:05Z for payment-9, parcel-4"},
+		{&spexv1.Instance{Held: 2, HeldSince: since}, "2 steps held since 2030-01-02 03:04:05Z"},
 	} {
-		if got := instanceNote(tt.instance).Text; got != tt.want {
+		if got := instanceNote(InstanceToJSON(tt.instance)).Text; got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}

@@ -105,6 +105,9 @@ type InstanceJSON struct {
 
 	LacksStep    bool              `json:"lacks_step"`    // it is not fully checked: a step is missing, or came too late
 	MissingSteps []MissingStepJSON `json:"missing_steps"` // the steps that it lacks
+
+	NotChecked         []doubtJSON         `json:"not_checked"`         // every reason for which it is not fully checked; empty if all its steps are checked
+	PossibleDeviations []view.PossibleJSON `json:"possible_deviations"` // its faults that are not proved, up to 16
 }
 
 // stepJSON is one entry of a history.
@@ -133,6 +136,8 @@ type stepJSON struct {
 
 	view.ProvenanceJSON
 	Revision *revisionJSON `json:"revision"` // null unless a late step has changed its result
+
+	PossibleDeviations []view.PossibleJSON `json:"possible_deviations,omitempty"` // only if the step is at fault in one
 
 	// fold is the transaction of the step, if the history shows that as one line.
 	fold *spexv1.Fold
@@ -211,6 +216,7 @@ func (s stepJSON) notes() []string {
 	}
 	notes = append(notes, s.Explanation)
 	notes = append(notes, deadlines...)
+	notes = append(notes, s.possibleNotes()...)
 	if note := s.timeoutNote(); note != "" {
 		notes = append(notes, note)
 	}
@@ -241,24 +247,26 @@ func (i InstanceJSON) conformanceCell() cli.Cell {
 		but = "lost a step"
 	}
 	cell := view.ConformanceCell(i.Conformance)
-	if but != "" {
-		cell = cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
-	} else if (i.OrderUnknown || i.LacksStep) && i.Conformance != client.ConformanceForbidden {
-		cell = cli.Cell{Text: cell.Text + ", but unchecked", Style: cli.Warn}
+	switch {
+	case but != "":
+		return cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
+	case len(i.NotChecked) == 0, i.Conformance == client.ConformanceForbidden:
+		return cell
+	case i.Conformance == client.ConformancePending && i.onlyWaits():
+		return cell
 	}
-	return cell
+	return uncheckedCell(i.Conformance)
 }
 
-// eachRuleOutcome calls show with the rules of the instance that are broken, overdue and unchecked, if there are any.
+// eachRuleOutcome calls show with the rules of the instance that are broken and overdue, if there are any.
 func (i InstanceJSON) eachRuleOutcome(show func(outcome string, rules cli.Cell)) {
-	some := func(outcome string, rules []string, style cli.Style) {
+	some := func(outcome string, rules []string) {
 		if len(rules) > 0 {
-			show(outcome, cli.Cell{Text: strings.Join(rules, ", "), Style: style})
+			show(outcome, cli.Cell{Text: strings.Join(rules, ", "), Style: cli.Bad})
 		}
 	}
-	some("broken", i.BrokenRules, cli.Bad)
-	some("overdue", i.OverdueRules, cli.Bad)
-	some("unchecked", i.UncheckedRules, cli.Warn)
+	some("broken", i.BrokenRules)
+	some("overdue", i.OverdueRules)
 }
 
 func (e expectationJSON) cell() cli.Cell {
@@ -347,6 +355,9 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		OverdueRules:   view.ListJSON(i.GetOverdueRules()),
 		UncheckedRules: view.ListJSON(i.GetUncheckedRules()),
 		Expected:       cli.MapSlice(i.GetExpected(), expectationToJSON),
+
+		NotChecked:         doubtsOf(i),
+		PossibleDeviations: cli.MapSlice(i.GetPossibleDeviations(), view.PossibleToJSON),
 	}
 }
 
@@ -373,6 +384,8 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 
 		ProvenanceJSON: view.ProvenanceToJSON(s),
 		Revision:       revisionToJSON(s.GetRevision()),
+
+		PossibleDeviations: cli.MapSlice(s.GetPossibleDeviations(), view.PossibleToJSON),
 	}
 }
 

@@ -27,10 +27,10 @@ func missingStepsJSON(i *spexv1.Instance) []MissingStepJSON {
 	return list
 }
 
-// lacks returns a line for each step that the instance lacks.
-func (i InstanceJSON) lacks() (lines []string) {
-	steps := i.MissingSteps
-	if i.LacksStep && len(steps) == 0 {
+// lacks names each step that an instance of a server before v0.7.0 lacks.
+func lacks(i *spexv1.Instance) (lines []string) {
+	steps := missingStepsJSON(i)
+	if i.GetLacksStep() && len(steps) == 0 {
 		steps = []MissingStepJSON{{Reason: lack.TooLate}}
 	}
 	for _, m := range steps {

@@ -15,12 +15,8 @@ import (
 
 // This file has what a history shows of steps that arrived in another order than they happened.
 
-const (
-	// kindSetAside is the kind of a step that Spex had derived, and that did not happen.
-	kindSetAside = "set_aside"
-
-	orderUnknownMeaning = "unknown: the steps are correct in the order shown, but not by their event times, which are too close to trust"
-)
+// kindSetAside is the kind of a step that Spex had derived, and that did not happen.
+const kindSetAside = "set_aside"
 
 // revisionJSON says what a step was before a late step changed its result.
 type revisionJSON struct {

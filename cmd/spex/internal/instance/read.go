@@ -27,7 +27,9 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 		Long: `Show an instance and its kept steps, oldest first, with their data and conformance,
 what rules found, and the timeouts between them. Held and lost steps follow. The
 conformance of the instance is the worst one of its steps. If it is overdue, was late,
-broke a rule or lost a step, that follows: "ok, but overdue".
+broke a rule or lost a step, that follows: "ok, but overdue". If it is not fully
+checked, it is "ok, but unchecked", and each reason follows. A possible deviation also
+stands at its step, with what would decide it.
 
 The steps are in the order in which they happened. SEQ counts their arrivals. A note
 marks a step that arrived late, and one whose result a late step has revised.
@@ -161,18 +163,10 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
 	l.Add("conformance", i.conformanceCell())
-	if i.OrderUnknown {
-		l.Add("order", cli.Cell{Text: orderUnknownMeaning, Style: cli.Warn})
-	}
-	for _, line := range i.lacks() {
-		l.Add("lacks", cli.Cell{Text: line, Style: cli.Warn})
-	}
+	i.addDoubts(&l)
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
 	for _, e := range i.Expected {
 		l.Add("expects", e.cell())
-	}
-	if i.Awaiting > 0 {
-		l.Add("awaiting", cli.Cell{Text: "the check of " + cli.Plural(i.Awaiting, "step"), Style: cli.Warn})
 	}
 	for _, key := range slices.Sorted(maps.Keys(i.Meta)) {
 		l.Add("meta "+key, i.Meta[key])
@@ -229,7 +223,7 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 func drawSteps(w io.Writer, p cli.Painter, history []stepJSON) {
 	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range history {
-		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, view.ConformanceCell(s.Conformance))
+		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, stepsCell(s.Conformance, s))
 		view.AddNotes(t, s.notes()...)
 	}
 	t.Write(w, p)
@@ -240,28 +234,10 @@ func instanceNote(i InstanceJSON) cli.Cell {
 	if i.Conformance == "" && i.OffModel { // an older server says no more
 		notes = append(notes, "off the model")
 	}
-	if i.Awaiting > 0 {
-		notes = append(notes, cli.Plural(i.Awaiting, "step")+" not judged yet")
-	}
-	if i.Held > 0 {
-		note := cli.Plural(i.Held, "step") + " held since " + cli.ShowSecond(time.Time(i.HeldSince))
-		if len(i.WaitsFor) > 0 { // WaitsFor is empty if the steps wait only for each other
-			note += " for " + strings.Join(i.WaitsFor, ", ")
-		}
-		notes = append(notes, note)
-	}
-	if i.Lost > 0 {
-		notes = append(notes, cli.Plural(i.Lost, "step")+" lost")
-	}
-	if i.OrderUnknown {
-		notes = append(notes, "order unknown")
-	}
-	if i.LacksStep {
-		notes = append(notes, "lacks a step")
-	}
 	if i.TimedOut {
 		notes = append(notes, "timed out")
 	}
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { notes = append(notes, outcome+": "+rules.Text) })
+	notes = append(notes, i.doubtLabels()...)
 	return cli.Cell{Text: strings.Join(notes, ", "), Style: cli.Warn}
 }

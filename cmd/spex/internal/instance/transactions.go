@@ -60,7 +60,7 @@ func drawTransactions(w io.Writer, p cli.Painter, history []stepJSON) {
 		last := slices.MaxFunc(steps, func(a, b stepJSON) int { return cmp.Compare(a.Place, b.Place) })
 		at := view.Happened(last.EventTime, last.Time) // a child row may have a time of its own
 		if first.fold == nil {
-			t.Row(fmt.Sprint(first.Seq), at, view.ConformanceCell(first.Conformance), showAction(first.Action, first.Kind)+" → "+first.State)
+			t.Row(fmt.Sprint(first.Seq), at, stepsCell(first.Conformance, first), showAction(first.Action, first.Kind)+" → "+first.State)
 			view.AddNotes(t, first.notes()...)
 			continue
 		}
@@ -68,7 +68,7 @@ func drawTransactions(w io.Writer, p cli.Painter, history []stepJSON) {
 		if len(steps) > 1 {
 			seqs = fmt.Sprintf("%d-%d", slices.Min(first.fold.Seqs), slices.Max(first.fold.Seqs))
 		}
-		t.Row(seqs, at, view.ConformanceCell(first.fold.Conformance), strings.Join(first.fold.Changes, "; "))
+		t.Row(seqs, at, stepsCell(first.fold.Conformance, steps...), strings.Join(first.fold.Changes, "; "))
 		view.AddNotes(t, transactionNotes(steps)...)
 	}
 	t.Write(w, p)
@@ -95,6 +95,9 @@ func transactionNotes(steps []stepJSON) (notes []string) {
 			add(f.Explanation)
 		}
 		add(s.timeoutNote())
+		for _, note := range s.possibleNotes() {
+			add(note)
+		}
 	}
 	for _, s := range steps {
 		if len(notes) > 0 || !s.fold.InOrder {

@@ -52,8 +52,9 @@ func NewDeviationsCommand(a *cli.App) *cobra.Command {
 		Short: "List what is wrong, and what was not checked",
 		Long: `List every way in which your systems differ from their specifications, the worst first:
 forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and lost steps.
-What was not checked stands below, and each of its lines has an id and a state too. With the
-id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
+Possible deviations follow: faults that a missing step or another order of the steps could
+explain. Then comes what was not checked. Each of these lines has an id and a state too. With
+the id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
 with what its instances have in common.
 
   back   it has happened again after it was fixed
@@ -65,7 +66,8 @@ with what its instances have in common.
 
 --fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
 specification accepts it. It also fails if nothing was checked, or if a source is not read.
---fail-on-unchecked fails for anything that was not checked, unless that is known or fixed.
+--fail-on-unchecked fails for a possible deviation, and for anything else that was not checked,
+unless that is known or fixed.
 --search, --owner, --unassigned, --state, --unreviewed and --limit change neither.`,
 		Example: `  spex deviations
   spex deviations --state open,back --kind rule_broken --since 24h
@@ -95,7 +97,7 @@ specification accepts it. It also fails if nothing was checked, or if a source i
 	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; those that fail a gate stay, except with --sort last, first or count")
 	f.gates.Flags(cmd)
 	flags.BoolVar(&f.unreviewed, "unreviewed", false, "the same as --state open,back")
-	flags.BoolVar(&f.summary, "summary", false, "also show how much of each reporter's input was judged, ignored and unchecked; with -o json, print an object that also has what was checked, and what was not")
+	flags.BoolVar(&f.summary, "summary", false, "also show how much of each reporter's input was judged, ignored and unchecked; with -o json, print an object that also has the possible deviations, what was checked, and what was not")
 	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds(), "sort": slices.Sorted(maps.Keys(deviationOrders))} {
 		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)) // the flags exist
 	}
@@ -212,6 +214,10 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	if s := resp.GetSummary(); a.Options.Output == cli.OutputJSON && !f.summary && s.GetNothingChecked() && !f.gates.Any() {
 		a.Warnf("%s", s.GetGate())
 	}
+	bareList := a.Options.Output == cli.OutputJSON && !f.summary && !filtered
+	if n := resp.GetSummary().GetPossible(); n > 0 && bareList {
+		a.Warnf("this list leaves out %s: add --summary", cli.Plural(n, "possible deviation"))
+	}
 	for _, o := range resp.GetOverflow() {
 		if !one && !o.GetLastStoredTime().AsTime().Before(req.GetSince().AsTime()) {
 			a.Warnf("%s version %d has too many distinct deviations to list all. Not listed: %s, %d forbidden and %d unclear, the last at %s", o.GetSpec(), o.GetSpecVersion(),
@@ -236,7 +242,8 @@ func newMarkCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mark STATE DEVIATION...",
 		Short: "Mark deviations as fixed, known or open",
-		Long: `Set the state of deviations, or of lines under NOT CHECKED. 'spex deviations' shows their ids.
+		Long: `Set the state of deviations, of possible deviations, or of lines under NOT CHECKED.
+'spex deviations' shows their ids.
 
   fixed  it should not happen again. If it does, it is back: it stands first, is notified,
          and fails a gate. With --release, the steps of earlier releases do not bring it back

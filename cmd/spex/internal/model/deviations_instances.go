@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"math"
 
@@ -40,7 +41,8 @@ func newAffectedCommand(a *cli.App) *cobra.Command {
 		Use:   "instances DEVIATION",
 		Short: "List all instances that a deviation has affected",
 		Long: `List the instances of one deviation, the newest first, with the offending step and where it came
-from. The last line says how many were pruned, deleted or erased since.
+from. The last line says how many were pruned, deleted or erased since. For a possible
+deviation, the instance with the latest step stands first, and there is no --csv.
 
 --csv also has metadata and data, and needs little memory for a list of any length. A text that
 a spreadsheet would take for a formula gets a leading apostrophe there; -o json has the exact text.`,
@@ -59,7 +61,19 @@ a spreadsheet would take for a formula gets a leading apostrophe there; -o json 
 				return cli.Usagef("--csv exports the whole list as CSV: leave out --limit and -o json")
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				return listAffected(cmd.Context(), a, c, &req, cmp.Or(limit, math.MaxInt))
+				limit := cmp.Or(limit, math.MaxInt)
+				err := listAffected(cmd.Context(), a, c, &req, limit)
+				if !errors.Is(err, client.ErrDeviationNotFound) {
+					return err
+				}
+				line, failed := findPossible(cmd.Context(), a, c, req.Id)
+				if line == nil {
+					return cmp.Or(failed, err)
+				}
+				if req.Csv {
+					return cli.Usagef("%s is a possible deviation, which has no CSV: use -o json", req.Id)
+				}
+				return listPossible(cmd.Context(), a, c, line, limit)
 			})
 		},
 	}
@@ -91,6 +105,10 @@ func listAffected(ctx context.Context, a *cli.App, c *client.Client, req *spexv1
 		a.Notef("%s", counts.GetText())
 		return nil
 	}
+	return emitAffected(a, counts, list)
+}
+
+func emitAffected(a *cli.App, counts *spexv1.AffectedCounts, list []affectedJSON) error {
 	return a.Emit(affectedListJSON{affectedCountsToJSON(counts), list}, func(w io.Writer, p cli.Painter) {
 		drawAffected(w, p, list)
 		cli.Printf(w, "%s\n", counts.GetText())

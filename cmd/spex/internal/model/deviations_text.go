@@ -68,6 +68,9 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
 		}
 	}
 	drawInstances(w, p, b.GetOccurrences(), nil, b.GetSpec(), b.GetWhere())
+	if example := b.GetExample().GetInstance(); view.IsPossible(b) && example != "" {
+		cli.Printf(w, "to see the step in its history: spex instance get %s\n", view.ShellWord(example))
+	}
 	if slices.Contains(b.GetMarks(), triage.Known) {
 		cli.Printf(w, "\nif it may go on: spex deviations mark known %s --owner OWNER --note WHY\n", b.GetId())
 	}

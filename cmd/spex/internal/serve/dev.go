@@ -66,9 +66,10 @@ after it was marked as fixed.
 With a COMMAND, such as your tests, start one node on free ports, run the command
 with SPEX_ADDR and SPEX_URL, and print the deviations. The exit status is that of
 the command if it failed. Otherwise it is 1 for a deviation, for a step that is
-still held, or if nothing was checked.`,
+still held, or if nothing was checked. A possible deviation is printed, and fails
+the run only with --fail-on-unchecked.`,
 		Example: `  spex dev --demo
-  spex dev --spec order.yaml --junit spex.xml -- npm test`,
+  spex dev --spec order.yaml --fail-on-deviation --fail-on-unchecked --junit spex.xml -- npm test`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.takeArguments(cmd, args); err != nil {

@@ -42,6 +42,18 @@ type findingJSON struct {
 	Fails     bool   `json:"fails"`     // whether it fails the run
 
 	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
+
+	Possible *view.PossibleJSON `json:"possible,omitempty"` // only for a possible deviation, whose `kind` is `unchecked`
+}
+
+// asPossible gives the finding of a line the name of its possible deviation, and adds what the ended node can no longer tell.
+func (f *findingJSON) asPossible(b *spexv1.BlindSpot) {
+	f.Possible = new(view.PossibleToJSON(b.GetPossible()))
+	f.Name = fmt.Sprintf("%s (%s)", f.Possible.Caption(), b.GetKind())
+	if example := b.GetExample().GetInstance(); example != "" {
+		f.Text += fmt.Sprintf(" The last one is %q.", example)
+	}
+	f.Text += " " + f.Possible.Remedy
 }
 
 // verdict returns the answer "no" if a finding fails the run.
@@ -79,6 +91,9 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 		for _, b := range s.list.GetBlindSpots() {
 			name := strings.TrimSpace(b.GetKind() + " " + cmp.Or(b.GetRule(), b.GetReason()))
 			add(kindUnchecked, b.GetSpec(), name, b.GetText(), reasons.HasBlindSpot(b))
+			if view.IsPossible(b) {
+				findings[len(findings)-1].asPossible(b)
+			}
 		}
 		for _, c := range scope.Checked(s.list) {
 			checked = true
@@ -127,6 +142,9 @@ func (o *Options) drawing(all []standing) func(io.Writer, cli.Painter) {
 				if scope.IsNote(b) {
 					cli.Printf(w, "Note: %s: no test has decided the rule %q\n", b.GetSpec(), b.GetRule())
 				}
+			}
+			if n := s.list.GetSummary().GetPossible(); n > 0 && !o.gates.Unchecked {
+				cli.Printf(w, "Not judged without --fail-on-unchecked: %s\n", cli.Plural(n, "possible deviation"))
 			}
 			for _, open := range o.openDeadlines(s) {
 				cli.Printf(w, "%s: %s\n", label, open.Text)

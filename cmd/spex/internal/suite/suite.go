@@ -39,7 +39,7 @@ func (o *Options) Flags(cmd *cobra.Command) {
 	f.StringVar(&o.outbox.Table, "outbox", "", "with a command: deliver and delete the steps in this `table` of the database at DATABASE_URL, and wait until it is empty")
 	f.BoolVar(&o.expireDeadlines, "expire-deadlines", false, "with a command: count the deadlines and timeouts that are open at its end as missed")
 	f.BoolVar(&o.gates.Deviation, "fail-on-deviation", true, "with a command: exit with status 1 for a deviation, or if nothing was checked")
-	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 if anything was not checked, except for a rule whose case did not come up")
+	f.BoolVar(&o.gates.Unchecked, "fail-on-unchecked", false, "with a command: exit with status 1 for a possible deviation, or if anything else was not checked, except for a rule whose case did not come up")
 }
 
 // CheckUnused returns an error if a flag is given that needs a command.

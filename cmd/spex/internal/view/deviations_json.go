@@ -12,6 +12,7 @@ type VerdictJSON struct {
 	Open          uint32          `json:"open"`                         // those that nobody has decided on
 	Known         uint32          `json:"known"`                        // those that somebody answers for
 	Fixed         uint32          `json:"fixed"`                        // those that have not happened since they were fixed
+	Possible      uint32          `json:"possible"`                     // possible deviations that are open or back; they stand among the `blind_spots`
 	Gate          *string         `json:"gate"`                         // why --fail-on-deviation fails; null if it passes
 	UncheckedGate *string         `json:"unchecked_gate"`               // why --fail-on-unchecked fails; null if it passes
 	Checked       []checkedJSON   `json:"checked"`                      // by specification
@@ -40,29 +41,35 @@ type BlindSpotJSON struct {
 
 	ID        string   `json:"id"`                  // for `spex deviations` and `spex deviations mark`
 	State     string   `json:"state"`               // as that of a deviation
-	Group     string   `json:"group"`               // what there is to do: `cluster`, `source`, `reporter`, `specification` or `wait`
+	Group     string   `json:"group"`               // what there is to do: `possible`, `cluster`, `source`, `reporter`, `specification` or `wait`
 	Remedy    string   `json:"remedy"`              // what clears it
 	Reporter  string   `json:"reporter,omitempty"`  // who has sent the records or requests
 	Reason    string   `json:"reason,omitempty"`    // why they are unchecked
 	Where     string   `json:"where,omitempty"`     // selects its instances in `spex instance list`
 	Instances uint64   `json:"instances,omitempty"` // how many instances are in doubt now
 	Examples  []string `json:"examples,omitempty"`  // the instances of the newest cases
+
+	Possible *PossibleJSON `json:"possible,omitempty"` // only if the line is a possible deviation; `count` is then the number of its instances
 }
 
 // BlindSpotToJSON converts something that was not checked.
 func BlindSpotToJSON(b *spexv1.BlindSpot) BlindSpotJSON {
-	return BlindSpotJSON{
+	out := BlindSpotJSON{
 		Kind: b.GetKind(), Spec: b.GetSpec(), Rule: b.GetRule(), Text: b.GetText(), Why: b.GetExample().GetExplanation(), Count: b.GetCount(), Total: b.GetTotal(),
 		Source: b.GetSource(), ID: b.GetId(), State: b.GetState(), Group: b.GetGroup(), Remedy: b.GetRemedy(), Reporter: b.GetReporter(), Reason: b.GetReason(),
 		Where: b.GetWhere(), Instances: b.GetInstances(), Examples: cli.MapSlice(b.GetOccurrences(), (*spexv1.Occurrence).GetInstance),
 	}
+	if IsPossible(b) {
+		out.Possible = new(PossibleToJSON(b.GetPossible()))
+	}
+	return out
 }
 
 // VerdictToJSON converts what stands beside the list of a response.
 func VerdictToJSON(resp *spexv1.ListDeviationsResponse) VerdictJSON {
 	s := resp.GetSummary()
 	return VerdictJSON{
-		Headline: s.GetHeadline(), Back: s.GetBack(), Open: s.GetOpen(), Known: s.GetKnown(), Fixed: s.GetFixed(),
+		Headline: s.GetHeadline(), Back: s.GetBack(), Open: s.GetOpen(), Known: s.GetKnown(), Fixed: s.GetFixed(), Possible: s.GetPossible(),
 		Gate: cli.Optional(s.GetGate()), UncheckedGate: cli.Optional(s.GetUncheckedGate()),
 		Checked: cli.MapSlice(resp.GetChecked(), func(c *spexv1.Checked) checkedJSON {
 			return checkedJSON{c.GetSpec(), c.GetSteps(), c.GetInstances(), TimeJSON(c.GetLastStepTime())}

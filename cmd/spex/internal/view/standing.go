@@ -22,7 +22,7 @@ type Gates triage.Gates
 // Flags adds the flags to a command.
 func (g *Gates) Flags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&g.Deviation, "fail-on-deviation", false, "exit with status 1 for a deviation that is open or back, unless on_error accepts it; for a source that is not read; or if nothing was checked")
-	cmd.Flags().BoolVar(&g.Unchecked, "fail-on-unchecked", false, "exit with status 1 if anything was not checked, unless that is known or fixed")
+	cmd.Flags().BoolVar(&g.Unchecked, "fail-on-unchecked", false, "exit with status 1 for a possible deviation, or if anything else was not checked, unless that is known or fixed")
 }
 
 // Any reports whether a gate is asked for.

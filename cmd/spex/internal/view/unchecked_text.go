@@ -13,7 +13,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// drawBlindSpots writes what was not checked, grouped by what there is to do.
+// drawBlindSpots writes the possible deviations, and then what else was not checked, grouped by what there is to do.
 func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse) {
 	draw := func(heading string, spots []*spexv1.BlindSpot) {
 		if len(spots) == 0 {
@@ -27,8 +27,11 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		t.Write(w, p)
 		cli.Println(w, "")
 	}
-	groups, markable := map[string][]*spexv1.BlindSpot{}, false
-	for _, b := range resp.GetBlindSpots() {
+	possible, open := splitPossible(resp.GetBlindSpots())
+	markedPossible, settled := splitPossible(resp.GetMarkedBlindSpots())
+	draw("POSSIBLE DEVIATIONS", slices.Concat(possible, markedPossible))
+	groups := map[string][]*spexv1.BlindSpot{}
+	for _, b := range open {
 		if b.GetKind() == triage.NoSteps && resp.GetSummary().GetNothingChecked() { // the last line says so
 			continue
 		}
@@ -37,14 +40,13 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 			name = ""
 		}
 		groups[name] = append(groups[name], b)
-		markable = markable || len(b.GetMarks()) > 0
 	}
 	for _, g := range triage.Groups() {
 		draw("NOT CHECKED: "+g.Heading, groups[g.Name])
 	}
 	draw("NOT CHECKED", groups[""])
 	var rollouts, marked []*spexv1.BlindSpot
-	for _, b := range resp.GetMarkedBlindSpots() {
+	for _, b := range settled {
 		if b.GetKind() == triage.Rollout {
 			rollouts = append(rollouts, b)
 		} else {
@@ -53,7 +55,7 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 	}
 	draw("OPEN ROLLOUTS", rollouts)
 	draw("NOT CHECKED: nothing to do", marked)
-	if markable {
+	if slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return len(b.GetMarks()) > 0 }) {
 		cli.Printf(w, "'spex deviations ID' shows the instances of a line, and how to mark it.\n\n")
 	}
 }

@@ -18,6 +18,12 @@ import (
 func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 	shown := newShown()
 	return func(r client.Report) (drill.Deviation, bool) {
+		if p := r.GetPossible(); p != nil {
+			return drill.Deviation{
+				Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Seq: r.GetSeq(), ID: p.GetId(), Kind: view.KindName(r.GetKind()),
+				What: p.GetTitle(), Why: p.GetWhy(), Title: view.PossibleToJSON(p).Caption(), Possible: true,
+			}, true
+		}
 		if rule := r.GetFinding().GetRule(); rule != "" {
 			return drill.Deviation{
 				Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Seq: r.GetSeq(), ID: r.GetDeviationId(), Kind: view.KindName(r.GetKind()),

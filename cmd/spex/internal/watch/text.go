@@ -122,6 +122,9 @@ func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	what := e.State
 	style := cli.Faint
 	switch {
+	case e.Possible != nil:
+		what, style = e.Possible.Title, cli.Warn
+		e.Explanation = e.Possible.Why + " " + e.Possible.Remedy // the line has the title
 	case e.withdrawsStep():
 		what, style = "takes back "+e.Transition.Show(), cli.Good
 	case e.Finding != nil && e.Kind != "timeout":

@@ -19,10 +19,11 @@ import (
 )
 
 const watchLong = `Stream the reports of all shards while things happen: forbidden steps, broken rules, missed
-deadlines, timeouts, lost steps, and instances that begin or are removed. A step is shown
-with its event time, its conformance, the explanation and its data. A report "withdrawn"
-takes back an earlier one, since a late step has shown that it was wrong. If you choose
-reports with --kind, add withdrawn to hear of that.
+deadlines, timeouts, lost steps, possible deviations, and instances that begin or are removed.
+A step is shown with its event time, its conformance, the explanation and its data. A report
+"withdrawn" takes back an earlier one, since a late step has shown that it was wrong. If you
+choose reports with --kind, add withdrawn to hear of that. No report tells of the end of a
+possible deviation.
 
 Every report arrives at least once, in order for each shard. When a server goes away,
 the watch continues at the same place with another address of --addr. With -o json
@@ -214,6 +215,8 @@ type WatchJSON struct {
 
 	DeviationID string `json:"deviation_id"` // the id in `spex deviations` that the report counts for, or withdraws from; else empty
 	Revisable   bool   `json:"revisable"`    // a late step may still withdraw the report
+
+	Possible *view.PossibleJSON `json:"possible,omitempty"` // only for `possible_deviation`
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
@@ -237,6 +240,9 @@ func reportToEvent(r client.Report) WatchJSON {
 	}
 	if f := r.GetFinding(); f != nil {
 		out.Finding = new(view.RuleFindingToJSON(f))
+	}
+	if p := r.GetPossible(); p != nil {
+		out.Possible = new(view.PossibleToJSON(p))
 	}
 	if t := r.GetTransition(); t != nil {
 		j := view.TransitionToJSON(t)

@@ -1,0 +1,44 @@
+package suite
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
+	line := func(kind, title string) *spexv1.BlindSpot {
+		return &spexv1.BlindSpot{
+			Kind: kind, Spec: "plan", Text: "About " + title + ".", Example: &spexv1.Occurrence{Instance: "p-7"},
+			Possible: &client.PossibleDeviation{Title: title, Remedy: "Send versions."},
+		}
+	}
+	all := []standing{{namespace: "default", list: &spexv1.ListDeviationsResponse{
+		Summary: &spexv1.DeviationSummary{Possible: 3}, Checked: []*spexv1.Checked{{Spec: "plan", Steps: 9}},
+		BlindSpots: []*spexv1.BlindSpot{line(triage.OrderUnknown, "bill"), line(triage.OrderUnknown, "renew"), line(triage.LacksStep, "bill")},
+	}}}
+	names := []string{"possible deviation: bill (order_unknown)", "possible deviation: renew (order_unknown)", "possible deviation: bill (lacks_step)"}
+	for _, strict := range []bool{false, true} {
+		o := Options{gates: view.Gates{Deviation: true, Unchecked: strict}}
+		result := resultJSON{Findings: o.judge(all)}
+		if err := result.verdict(); (err != nil) != strict {
+			t.Errorf("strict %t: %v", strict, err)
+		}
+		for i, name := range names {
+			f := result.Findings[i]
+			if f.Name != name || f.Fails != strict || !strings.HasSuffix(f.Text, `"p-7". Send versions.`) {
+				t.Errorf("strict %t: %+v, want %s", strict, f, name)
+			}
+		}
+		var text strings.Builder
+		o.drawing(all)(&text, cli.Painter{})
+		if got := text.String(); !strings.Contains(got, "About renew.") || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
+			t.Errorf("strict %t:\n%s", strict, got)
+		}
+	}
+}

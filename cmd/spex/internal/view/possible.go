@@ -1,0 +1,50 @@
+package view
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/client"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// PossibleJSON is a fault that an instance has by the versions and times of its steps, and that the evidence does not prove.
+type PossibleJSON struct {
+	ID         string          `json:"id"`             // for `spex deviations` and `spex deviations mark`
+	Title      string          `json:"title"`          // what may deviate
+	Kind       string          `json:"kind"`           // `deviation`, `rule_broken`, `rule_overdue` or `timeout`; empty for those that had no room for a name
+	Transition *TransitionJSON `json:"transition"`     // null for a rule; for a timeout, it has only `from`
+	Rule       string          `json:"rule"`           // empty unless it is about a rule
+	Reason     string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, or the reason of a missing step
+	Why        string          `json:"why"`            // why it is not proved, in a sentence
+	Remedy     string          `json:"remedy"`         // what would decide it
+	Seqs       []uint64        `json:"seqs,omitempty"` // only for an instance: the first step at fault, and the newest ones
+}
+
+// PossibleToJSON converts a possible deviation.
+func PossibleToJSON(p *client.PossibleDeviation) PossibleJSON {
+	out := PossibleJSON{
+		ID: p.GetId(), Title: p.GetTitle(), Rule: p.GetRule(), Reason: p.GetReason(), Why: p.GetWhy(), Remedy: p.GetRemedy(), Seqs: p.GetSeqs(),
+	}
+	if p.GetKind() != 0 {
+		out.Kind = KindName(p.GetKind())
+	}
+	if t := p.GetTransition(); t != nil {
+		out.Transition = new(TransitionToJSON(t))
+	}
+	return out
+}
+
+// Caption names the possible deviation among findings of other kinds.
+func (p PossibleJSON) Caption() string { return "possible deviation: " + p.Title }
+
+// Notes returns what a history shows at a step that is at fault.
+func (p PossibleJSON) Notes() []string { return []string{p.Caption(), p.Why, p.Remedy} }
+
+// IsPossible reports whether a line of what was not checked is a possible deviation.
+func IsPossible(b *spexv1.BlindSpot) bool { return b.GetPossible() != nil }
+
+// splitPossible separates the possible deviations from the other lines.
+func splitPossible(spots []*spexv1.BlindSpot) (possible, others []*spexv1.BlindSpot) {
+	possible = slices.DeleteFunc(slices.Clone(spots), func(b *spexv1.BlindSpot) bool { return !IsPossible(b) })
+	return possible, slices.DeleteFunc(slices.Clone(spots), IsPossible)
+}

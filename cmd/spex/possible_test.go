@@ -1,0 +1,167 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/client"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const planSpec = `name: plan
+model: specification
+transitions: [[active, [bill, renew], active], [active, close, closed], [active, review, good], [active, review, bad]]
+`
+
+// planDesk reports the steps of plans, dated from a minute before the server began.
+type planDesk struct {
+	session
+	c *client.Client
+}
+
+func newPlanDesk(t *testing.T, more string) planDesk {
+	s := presentSession(t)
+	s.write("plan.yaml", planSpec+more)
+	s.says("spec apply plan.yaml", 0)
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{s.sh.env["SPEX_ADDR"]}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return planDesk{s, c}
+}
+
+func (d planDesk) at(after time.Duration) client.StepOption {
+	return client.WithEventTime(serverEpoch.Add(after - time.Minute))
+}
+
+func (d planDesk) begin(id string) {
+	d.Helper()
+	if _, err := d.c.Init(d.Context(), "plan", id, d.at(0)); err != nil {
+		d.Fatal(err)
+	}
+}
+
+func (d planDesk) step(id, action string, options ...client.StepOption) {
+	d.Helper()
+	if _, err := d.c.Transition(d.Context(), id, action, "", options...); err != nil {
+		d.Fatal(err)
+	}
+}
+
+// race begins a plan that takes an action just after it was closed, if the times are right.
+func (d planDesk) race(id, action string) {
+	d.Helper()
+	d.begin(id)
+	d.step(id, action, d.at(10*time.Second))
+	d.step(id, "close", d.at(9990*time.Millisecond))
+}
+
+func TestCommandsShowPossibleDeviations(t *testing.T) {
+	d := newPlanDesk(t, "")
+	d.race("billed-1", "bill")
+	d.race("billed-2", "bill")
+	d.race("renewed", "renew")
+	d.begin("healthy")
+	d.step("healthy", "bill", d.at(time.Second))
+	got, err := d.c.Get(t.Context(), "billed-1")
+	if err != nil || len(got.GetInstance().GetPossibleDeviations()) != 1 {
+		t.Fatal(got, err)
+	}
+	p := got.GetInstance().GetPossibleDeviations()[0]
+	id := p.GetId()
+	const bill, renew = "closed --[bill]-> closed", "closed --[renew]-> closed"
+
+	d.says("deviations --fail-on-deviation", 0, "POSSIBLE DEVIATIONS "+id+" open plan:", "2 instances: "+bill, "1 instance: "+renew, p.GetWhy(), p.GetRemedy(), "2 possible deviations", "!NOT CHECKED")
+	d.says("deviations --fail-on-unchecked", 1, "not everything was checked: 2 possible deviations")
+	d.says("deviations -o json", 0, "[]", "leaves out 2 possible deviations")
+	d.says("deviations --summary -o json", 0, `"possible": 2`, `"title": "`+bill, `"kind": "order_unknown"`, "!leaves out")
+	d.says("deviations "+id, 0, bill, "billed-1 2", "billed-2 2", "spex instance get billed-2", "mark known "+id, "!renewed")
+	d.says("deviations instances "+id, 0, "billed-1 closed 2 ", "billed-2 closed 2 ", "2 instances with", "!renewed", "!healthy")
+	d.says("deviations instances --limit 1 -o json "+id, 0, `"instances": 2`, `"id": "billed-2"`, `"seq": 2`, "!billed-1")
+	d.says("deviations instances --csv "+id, 2, "use -o json")
+	d.says("spec amend plan.yaml --accept "+id, 1, "only a possible deviation")
+
+	d.says("instance list --prefix renewed", 0, "ok, but unchecked order unknown, possible deviation: "+renew)
+	d.says("instance get billed-1", 0, "bill active ok, but unchecked possible deviation: "+bill+" "+p.GetWhy()+" "+p.GetRemedy(), "close closed ok")
+	d.says("instance get billed-1 -o json", 0, `"not_checked": [ { "kind": "possible_deviation"`, `"possible_deviations": [ { "id": "`+id)
+	d.says("instance get billed-1 --example", 0, "is not fully checked")
+	d.says("instance get healthy -o json", 0, `"not_checked": [], "possible_deviations": []`)
+	d.says("watch --from oldest --kind possible_deviation --limit 3", 0, "possible_deviation plan renewed#2 "+renew, p.GetRemedy())
+	d.says("watch --from oldest --kind possible_deviation --limit 3 -o json", 0, `"possible":{"id":"`+id)
+
+	d.says("deviations mark known "+id+" --owner desk --note handover", 0, id+" is known")
+	d.says("deviations --fail-on-unchecked", 1, "1 instance: "+renew, id+" known plan:", "for desk: handover", "checked: 1 possible deviation", "!NOT CHECKED")
+}
+
+// The command, the web UI and both clients are tested with this table.
+func TestTheTableOfReasonsHasEveryKindOfTheServer(t *testing.T) {
+	var table struct {
+		Cases []struct{ Reason struct{ Kind, Label string } }
+	}
+	data, err := os.ReadFile("../../sdk/testdata/not_checked.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(data, &table); err != nil {
+		t.Fatal(err)
+	}
+	labels := map[string]string{}
+	for _, c := range table.Cases {
+		labels[c.Reason.Kind] = c.Reason.Label
+	}
+	protocol, err := os.ReadFile("../../proto/spex/v1/spex.proto")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, doubt, _ := strings.Cut(string(protocol), "\nmessage Doubt {")
+	comment, _, _ := strings.Cut(doubt, "string kind")
+	var kinds []string
+	for _, match := range regexp.MustCompile(`"(\w+)"`).FindAllStringSubmatch(comment, -1) {
+		kinds = append(kinds, match[1])
+		if labels[match[1]] == "" {
+			t.Errorf("the table lacks the kind %s of the protocol", match[1])
+		}
+	}
+
+	d := newPlanDesk(t, "data: {amount: number}\nrules: [{name: covered, action: renew, require: data.amount > 0}, {name: soon, action: bill, expect: [close], within: 1d}]")
+	// Only earlier releases count an unknown order without a name, and a step is pending for too short a time to be read.
+	kinds = slices.DeleteFunc(kinds, func(kind string) bool { return kind == "order_unknown" || kind == "pending" })
+	d.race("possible_deviation", "bill")
+	for _, id := range []string{"lacks_step", "rule_unchecked", "impossible_time", "gap", "held", "lost"} {
+		d.begin(id)
+	}
+	if err := d.c.MarkMissing(t.Context(), []*spexv1.MissingStep{{Id: "lacks_step", Action: "bill"}}); err != nil {
+		t.Fatal(err)
+	}
+	d.step("rule_unchecked", "renew")
+	d.step("impossible_time", "bill", d.at(time.Second))
+	d.step("impossible_time", "close", d.at(-2*time.Hour))
+	if _, err := d.c.Transition(t.Context(), "gap", "", "closed", client.WithResync("plan")); err != nil {
+		t.Fatal(err)
+	}
+	d.step("held", "close", client.WithAfter("never"))
+	d.step("lost", "review", client.WithAfter("first")) // it has two targets, and names none
+	d.step("lost", "bill", client.WithRequestID("first"))
+	for _, kind := range kinds {
+		got, err := d.c.Get(t.Context(), kind)
+		if err != nil {
+			t.Fatalf("no instance is in doubt for the reason %s: %v", kind, err)
+		}
+		reasons := got.GetInstance().GetNotChecked().GetReasons()
+		if !slices.ContainsFunc(reasons, func(r *spexv1.Doubt) bool { return r.GetKind() == kind }) {
+			t.Errorf("%s has the reasons %v", kind, reasons)
+		}
+		for _, r := range reasons {
+			if r.GetKind() != "rule_unchecked" && r.GetLabel() != labels[r.GetKind()] {
+				t.Errorf("the table lacks the reason %v", r)
+			}
+		}
+		d.says("instance list --prefix "+kind, 0, labels[kind], ", but ")
+	}
+}
