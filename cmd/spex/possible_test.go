@@ -36,7 +36,7 @@ func newPlanDesk(t *testing.T, more string) planDesk {
 	return planDesk{s, c}
 }
 
-func (d planDesk) at(after time.Duration) client.StepOption {
+func (d planDesk) at(after time.Duration) client.StepOrInitOption {
 	return client.WithEventTime(serverEpoch.Add(after - time.Minute))
 }
 
@@ -77,7 +77,7 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	id := p.GetId()
 	const bill, renew = "closed --[bill]-> closed", "closed --[renew]-> closed"
 
-	d.says("deviations --fail-on-deviation", 0, "POSSIBLE DEVIATIONS "+id+" open plan:", "2 instances: "+bill, "1 instance: "+renew, p.GetWhy(), p.GetRemedy(), "2 possible deviations", "!NOT CHECKED")
+	d.says("deviations --fail-on-deviation", 0, "POSSIBLE DEVIATIONS ID STATE INSTANCES SPEC "+bill+" "+id+" open 2 plan "+p.GetWhy()+" "+p.GetRemedy(), renew, "2 possible deviations", "!NOT CHECKED")
 	d.says("deviations --fail-on-unchecked", 1, "not everything was checked: 2 possible deviations")
 	d.says("deviations -o json", 0, "[]", "leaves out 2 possible deviations")
 	d.says("deviations --summary -o json", 0, `"possible": 2`, `"title": "`+bill, `"kind": "order_unknown"`, "!leaves out")
@@ -96,7 +96,8 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	d.says("watch --from oldest --kind possible_deviation --limit 3 -o json", 0, `"possible":{"id":"`+id)
 
 	d.says("deviations mark known "+id+" --owner desk --note handover", 0, id+" is known")
-	d.says("deviations --fail-on-unchecked", 1, "1 instance: "+renew, id+" known plan:", "for desk: handover", "checked: 1 possible deviation", "!NOT CHECKED")
+	d.says("deviations --spec plan", 0, "POSSIBLE DEVIATIONS ID STATE INSTANCES "+renew)
+	d.says("deviations --fail-on-unchecked", 1, renew, "open 1 plan", id+" known 2 plan", "for desk: handover", "checked: 1 possible deviation", "!NOT CHECKED")
 }
 
 // The command, the web UI and both clients are tested with this table.
@@ -162,6 +163,6 @@ func TestTheTableOfReasonsHasEveryKindOfTheServer(t *testing.T) {
 				t.Errorf("the table lacks the reason %v", r)
 			}
 		}
-		d.says("instance list --prefix "+kind, 0, labels[kind], ", but ")
+		d.says("instance list --prefix "+kind, 0, labels[kind], "!Z ok "+labels[kind])
 	}
 }

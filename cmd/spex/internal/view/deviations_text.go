@@ -16,7 +16,7 @@ import (
 
 var stateStyles = map[string]cli.Style{triage.Back: cli.Bad, triage.Open: cli.Warn, triage.Fixed: cli.Good}
 
-// DrawDeviations writes the list, what was not checked, and the line that sums up both.
+// DrawDeviations writes the list, the possible deviations, what else was not checked, and the line that sums up all three.
 func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, showSpec bool) {
 	if len(resp.GetList()) > 0 {
 		header := []string{"DEVIATION", "ID", "STATE", "COUNT", "SPEC", "LAST TIME"}
@@ -41,6 +41,7 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		t.Write(w, p)
 		cli.Println(w, "")
 	}
+	drawPossible(w, p, resp, showSpec)
 	drawBlindSpots(w, p, resp)
 	cli.Println(w, Headline(resp))
 }

@@ -13,7 +13,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// drawBlindSpots writes the possible deviations, and then what else was not checked, grouped by what there is to do.
+// drawBlindSpots writes what was not checked, apart from possible deviations, grouped by what there is to do.
 func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse) {
 	draw := func(heading string, spots []*spexv1.BlindSpot) {
 		if len(spots) == 0 {
@@ -27,11 +27,8 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		t.Write(w, p)
 		cli.Println(w, "")
 	}
-	possible, open := splitPossible(resp.GetBlindSpots())
-	markedPossible, settled := splitPossible(resp.GetMarkedBlindSpots())
-	draw("POSSIBLE DEVIATIONS", slices.Concat(possible, markedPossible))
 	groups := map[string][]*spexv1.BlindSpot{}
-	for _, b := range open {
+	for _, b := range slices.DeleteFunc(slices.Clone(resp.GetBlindSpots()), IsPossible) {
 		if b.GetKind() == triage.NoSteps && resp.GetSummary().GetNothingChecked() { // the last line says so
 			continue
 		}
@@ -46,7 +43,7 @@ func drawBlindSpots(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 	}
 	draw("NOT CHECKED", groups[""])
 	var rollouts, marked []*spexv1.BlindSpot
-	for _, b := range settled {
+	for _, b := range slices.DeleteFunc(slices.Clone(resp.GetMarkedBlindSpots()), IsPossible) {
 		if b.GetKind() == triage.Rollout {
 			rollouts = append(rollouts, b)
 		} else {
