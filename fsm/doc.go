@@ -100,7 +100,8 @@
 //     and each step knows its place. A history also keeps what each request said, so that targets, inferred actions and missed
 //     steps can be derived again.
 //   - A step in order looks at the latest step alone. A late one goes into a draft of the instance, which the one judge replays from a
-//     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn.
+//     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn
+//     (withdrawal.go).
 //   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only four
 //     kinds are tried: within a transaction, with the clocks that are in doubt corrected, the order of arrival within the tolerance,
 //     and close steps of different processes swapped. Searching until the steps fit would hide faults.
@@ -121,6 +122,16 @@
 //   - A new mark, and the end of one, has the steps after it replayed. Where no replay reaches, as with a learned model, the findings
 //     are withdrawn in place. That cannot be undone, so the mark then stays although its step comes.
 //   - A refused step of an unknown instance leaves no record, or wrong identifiers would fill the memory.
+//
+// # Possible deviations
+//
+// A fault of the order by version and time is a deviation only if no history that fits the evidence avoids it. If another order or a
+// missing step avoids it, the instance keeps its name (package possible), and the ledger counts the instances of each name.
+//
+//   - The names lie in the Possibilities, so a saved state has them, and a replay finds those after it again. Only the differences
+//     are counted, as with findings.
+//   - A name is the same whether the times or the arrivals have left the order open. Otherwise one race would have two lines.
+//   - The ledger counts the instances that are gone, since an index with a class for each set of names would have no bound.
 //
 // # Previous values
 //

@@ -45,7 +45,7 @@ func (d doubts) lumped() doubts {
 // doubtsOf returns the doubts about an instance of p.
 func (p *specState) doubtsOf(in *instance) doubts {
 	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(lack.Restore), doubtsRestored)}
-	for _, one := range in.suspicions() {
+	for _, one := range in.unproved() {
 		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
 			d.flags |= unnamedDoubts[possible.DoubtOf(one)]
 		}

@@ -198,22 +198,22 @@ func (x excuser) pass(seq uint64, c lack.Crossing) {
 }
 
 // excuse notes that a finding is unchecked: in the history, and as a possible deviation of the instance.
-func (x excuser) excuse(f *typesv1.Finding, name *possible.Deviation) {
+func (x excuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 	reason := x.in.missing.Reason()
 	x.in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: reason, Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
-	x.suspect(name, reason, true)
+	x.name(d, reason, true)
 }
 
-// suspectRule names the rule of an unchecked finding as possibly broken, if it is in a set of rules.Result.Suspected.
-func (x excuser) suspectRule(f *typesv1.Finding, suspected uint64) {
-	if suspected&(1<<x.p.ruleSet.Index(f.Rule)) == 0 {
+// nameRule names the rule of an unchecked finding as possibly broken, if it is in a set of rules.Result.PossiblyBroken.
+func (x excuser) nameRule(f *typesv1.Finding, possiblyBroken uint64) {
+	if possiblyBroken&(1<<x.p.ruleSet.Index(f.Rule)) == 0 {
 		return
 	}
 	reason := x.in.missing.Reason()
 	if f.Reason == rules.MissingStep {
 		reason = f.Text
 	}
-	x.suspect(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, reason, false)
+	x.name(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, reason, false)
 }
 
 // editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.

@@ -23,7 +23,7 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	for _, d := range v.PossibleDeviations() {
 		list = append(list, Doubt{"possible_deviation", "possible deviation", possible.Sentence(d) + " " + d.Remedy})
 	}
-	if v.suspicions.Has(possible.Unnamed(ledger.OrderUnknown)) {
+	if v.unproved.Has(possible.Unnamed(ledger.OrderUnknown)) {
 		const text = "The order is unknown: the steps are correct in the order shown, but not by their event times, which are too close to trust."
 		list = append(list, Doubt{"order_unknown", "order unknown", text})
 	}

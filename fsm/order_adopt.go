@@ -41,7 +41,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	if s.level >= feature.Possible {
 		a.keepUnnamed()
 	}
-	s.countSuspicions(a.key, a.now, a.was.suspicions(), a.now.suspicions())
+	s.countPossible(a.key, a.now, a.was.unproved(), a.now.unproved())
 	a.now.noteImpossible(a.was.rules.GetImpossibleSeq())
 
 	for _, d := range a.now.rules.GetDeadlines() {

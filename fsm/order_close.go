@@ -22,7 +22,7 @@ func (s *judge) closeness(p *specState) closeness {
 
 // isCloseTo reports whether two steps are of different processes, and their times prove no order.
 func (st *step) isCloseTo(o *step, c closeness) bool {
-	if st.happened() == 0 || o.happened() == 0 || !timeline.Close(st.happened(), o.happened()) {
+	if st.happened() == 0 || o.happened() == 0 || !st.hasTimeOf(o, c) {
 		return false
 	}
 	oneClock := st.database != 0 && st.database == o.database
@@ -35,6 +35,15 @@ func (st *step) isCloseTo(o *step, c closeness) bool {
 	}
 	endsTransaction := later.database != 0 // the other step may be a part of it
 	return !c.exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
+}
+
+// hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.
+func (st *step) hasTimeOf(o *step, c closeness) bool {
+	if timeline.Close(st.happened(), o.happened()) {
+		return true
+	}
+	dated := st.eventTime != 0 && o.eventTime != 0
+	return c.sourcesApart && dated && timeline.Close(st.eventTime, o.eventTime)
 }
 
 // hasProcessOf reports whether nothing tells the processes of two steps apart. Two logs may be those of one process, if both name it.

@@ -33,16 +33,16 @@ func (o *orderSearch) nameAvoided(plain orderSearch) {
 	}
 	in := o.best.rec.live
 	for _, one := range o.avoidedSince(plain) {
-		in.possible = withSuspicion(in.possible, one.name)
+		in.possible = withPossible(in.possible, one.name)
 		for _, saved := range in.saved { // the replay has made those after its base
 			if saved.Seq > o.base.Seq && saved.Seq >= one.passed {
-				saved.Possible = withSuspicion(saved.Possible, one.name)
+				saved.Possible = withPossible(saved.Possible, one.name)
 			}
 		}
 	}
 }
 
-func withSuspicion(old *statev1.Possibilities, d *possible.Deviation) *statev1.Possibilities {
+func withPossible(old *statev1.Possibilities, d *possible.Deviation) *statev1.Possibilities {
 	next := cmp.Or(proto.CloneOf(old), &statev1.Possibilities{})
 	next.Deviations = possible.List(next.Deviations).With(d)
 	return next

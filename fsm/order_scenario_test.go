@@ -15,8 +15,8 @@ import (
 )
 
 // TestOrderScenarios runs testdata/order, whose lines are those of testdata/observe. `t=2s` is an event time, counted from the
-// beginning of the scenario, and `db=1` makes it the time of a commit in that database. `doubt=20s` is the doubt about the time, and
-// `by=a pid=1` the replica and its process, and `v=1` the version of a row.
+// beginning of the scenario, and `db=1` makes it the time of a commit in that database, unless `commit=3s` gives that. `doubt=20s`
+// is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row.
 // With `missing=refused`, the shard only hears that the step is missing.
 func TestOrderScenarios(t *testing.T) {
 	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
@@ -53,6 +53,9 @@ func timedLine(a args, m *Shard) *statev1.Command {
 	}
 	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
 		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}
+		if a.value("commit") != "" {
+			o.Reading.CommitTime = base.Add(a.duration(a.value("commit"))).UnixNano()
+		}
 	}
 	return cmd
 }

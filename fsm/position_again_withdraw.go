@@ -35,7 +35,7 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	if r.whole() {
 		r.withdrawPassed(steps)
 	}
-	s.countSuspicions(rec.key, in, in.suspicions(), nil)
+	s.countPossible(rec.key, in, in.unproved(), nil)
 }
 
 // whole reports whether the history has all steps, and one version has judged them.

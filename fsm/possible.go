@@ -22,8 +22,8 @@ func (in *instance) inDoubtBy(doubt ledger.Outcome) bool {
 	return in.possible.GetExcused()
 }
 
-// suspicions returns the possible deviations of an instance. A doubt without any has one without a name.
-func (in *instance) suspicions() possible.List {
+// unproved returns the possible deviations of an instance. A doubt without any has one without a name.
+func (in *instance) unproved() possible.List {
 	list := possible.List(in.possible.GetDeviations())
 	for _, doubt := range doubtKinds {
 		if in.inDoubtBy(doubt) && len(list.Of(doubt)) == 0 {
@@ -33,10 +33,10 @@ func (in *instance) suspicions() possible.List {
 	return list
 }
 
-// suspect gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
+// name gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
 // excused from now on. An unchecked rule does not make it so.
-func (x excuser) suspect(d *possible.Deviation, reason string, excuses bool) {
-	in, before := x.in, x.in.suspicions()
+func (x excuser) name(d *possible.Deviation, reason string, excuses bool) {
+	in, before := x.in, x.in.unproved()
 	if x.entry.level >= feature.Possible {
 		d.Reason = reason
 		in.editPossible().Deviations = before.With(d)
@@ -45,18 +45,18 @@ func (x excuser) suspect(d *possible.Deviation, reason string, excuses bool) {
 		in.editPossible().Excused = true
 	}
 	if x.replaying == nil {
-		x.countSuspicions(x.key, in, before, in.suspicions())
+		x.countPossible(x.key, in, before, in.unproved())
 	}
 }
 
-// countSuspicions counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
-func (s *judge) countSuspicions(key Key, in *instance, was, now possible.List) {
+// countPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
+func (s *judge) countPossible(key Key, in *instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
 		if possible.IsUnnamed(d) {
 			s.ledger.Mend(k, 1)
 		} else {
-			s.ledger.Clear(k, key.ID)
+			s.ledger.WithdrawPossible(k, key.ID)
 		}
 	}
 	for _, d := range now.Except(was) {
@@ -67,7 +67,7 @@ func (s *judge) countSuspicions(key Key, in *instance, was, now possible.List) {
 		}
 		r := in.reportOf(key, d)
 		s.report(r)
-		s.ledger.Suspect(k, r)
+		s.ledger.CountPossible(k, r)
 	}
 }
 
@@ -86,12 +86,12 @@ func (in *instance) reportOf(key Key, d *possible.Deviation) *statev1.ReportReco
 // noteEnd counts the end of the instance of a record, for its deviations and its possible deviations.
 func (s *judge) noteEnd(rec *record, how impact.Ending) {
 	s.impact.noteEnd(rec.live, how)
-	for _, d := range rec.live.suspicions().Named() {
+	for _, d := range rec.live.unproved().Named() {
 		s.ledger.NoteGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
 	}
 }
 
 // PossibleDeviations lists the faults of the instance that are not proved, in words.
 func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	return v.suspicions.InWords(v.Spec.Name)
+	return v.unproved.InWords(v.Spec.Name)
 }

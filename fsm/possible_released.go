@@ -12,7 +12,7 @@ import (
 
 // keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
 func (a *adopter) keepUnnamed() {
-	was := a.was.suspicions()
+	was := a.was.unproved()
 	stored := possible.List(a.now.possible.GetDeviations())
 	list := stored.Named()
 	for _, doubt := range doubtKinds {

@@ -174,3 +174,32 @@ func TestTheReasonsForWhichAnInstanceIsNotChecked(t *testing.T) {
 		}
 	}
 }
+
+// One transaction orders and activates. A table tells the first step, and a service without a sender tells the second.
+func TestATableAndAServiceAreDifferentProcesses(t *testing.T) {
+	const commit = " at=table/%d db=1 spec=rental t=10.1015s"
+	tables := map[string][]string{
+		"a row that begins in the state":  {fmt.Sprintf("order>ordered mode=begins"+commit, 1)},
+		"a row that is adopted":           {fmt.Sprintf("order>ordered mode=adopt"+commit, 1)},
+		"an insert, and then its update":  {fmt.Sprintf("->new mode=begins"+commit, 1), fmt.Sprintf("order>ordered"+commit, 2)},
+		"an update of an earlier row":     {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("order>ordered"+commit, 2)},
+		"a slow commit":                   {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("order>ordered commit=10.6s"+commit, 2)},
+		"an update that has only a state": {"->new mode=begins at=table/1 db=1 spec=rental t=5s", fmt.Sprintf("->ordered from=new"+commit, 2)},
+	}
+	for name, records := range tables {
+		for _, file := range []string{"plan", "plan_exact"} {
+			for _, at := range []string{"10.101s", "10.1015s", "10.1018s"} {
+				for place := range len(records) + 1 {
+					service := "activate id=1 after=__initialisation__ t=" + at
+					r := newRental(t, file, feature.SourcesApart)
+					r.play(strings.Join(slices.Insert(slices.Clone(records), place, service), ";"))
+					got := r.named()
+					v, _ := r.shard.Instance(rentalKey)
+					if v.State != "active" || got != "" && got != activatedEarly+" (two_reporters)" {
+						t.Errorf("%s: %s, %q after %s", name, v.State, got, r)
+					}
+				}
+			}
+		}
+	}
+}

@@ -139,7 +139,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	s.Stamp = st.stamp
 	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
-	if own := v.suspicions.At(seq); len(own) > 0 {
+	if own := v.unproved.At(seq); len(own) > 0 {
 		s.possible = new(own.InWords(v.Spec.Name))
 	}
 	if r := st.rare; r.GetRevisedTime() != 0 {

@@ -15,6 +15,8 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/deviations"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/wire/inflight"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/query"
@@ -49,6 +51,8 @@ var limits = map[string]any{
 	"fsm.MaxReplayed":               fsm.MaxReplayed,
 	"fsm.MaxHeld":                   fsm.MaxHeld,
 	"fsm.MaxHeldBytes":              fsm.MaxHeldBytes,
+	"possible.MaxNames":             possible.MaxNames,
+	"ledger.MaxNamed":               ledger.MaxNamed,
 	"spec.MaxClockTolerance":        spec.MaxClockTolerance,
 	"spec.MaxCauseTimeout":          spec.MaxCauseTimeout,
 	"spec.DefaultHistoryLimit":      spec.DefaultHistoryLimit,

@@ -35,8 +35,8 @@ func (l Ledger) editPossible(k Key) *Entry {
 	return l.edit(k)
 }
 
-// Suspect counts the instance of a report about a possible deviation.
-func (l Ledger) Suspect(k Key, r *statev1.ReportRecord) {
+// CountPossible counts the instance of a report about a possible deviation.
+func (l Ledger) CountPossible(k Key, r *statev1.ReportRecord) {
 	e := l.editPossible(k)
 	example := &statev1.ReportRecord{Time: r.Time, Kind: r.Kind, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Possible: r.Possible}
 	if e.Count == e.Withdrawn {
@@ -46,8 +46,8 @@ func (l Ledger) Suspect(k Key, r *statev1.ReportRecord) {
 	l.store(e)
 }
 
-// Clear takes back an instance that no longer has a possible deviation.
-func (l Ledger) Clear(k Key, id string) {
+// WithdrawPossible takes back an instance that no longer has a possible deviation.
+func (l Ledger) WithdrawPossible(k Key, id string) {
 	e := l.editPossible(k)
 	isOwn := func(r *statev1.ReportRecord) bool { return r.GetStep().GetKey().GetId() == id }
 	e.Withdrawn++

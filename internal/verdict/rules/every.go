@@ -54,7 +54,7 @@ func (c *check) requireEvery(r *rule) *cause {
 		m := known.memoryOf(key)
 		v := c.holdsFor(r, m)
 		if c.Lacks != nil {
-			c.suspect(r, r.holds(c.Step, m.values), v)
+			c.notePossible(r, r.holds(c.Step, m.values), v)
 		}
 		why = cmp.Or(why, v.unknown)
 		if v.unknown == nil && r.selects(c.Step, m.values) == truth(true) {

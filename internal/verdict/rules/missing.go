@@ -72,10 +72,10 @@ func (c *check) despiteMissing(r *rule, m memory, v value) value {
 	return r.run(c.Step, c.besideMissing(r, m, v))
 }
 
-// suspect notes a rule that is false by the steps which have arrived, and unknown beside the missing ones. It returns the latter value.
-func (c *check) suspect(r *rule, plain, v value) value {
+// notePossible notes a rule that is false by the steps which have arrived, and unknown beside the missing ones. It returns the latter value.
+func (c *check) notePossible(r *rule, plain, v value) value {
 	if plain == truth(false) && v.unknown != nil {
-		c.suspected |= r.bit()
+		c.possiblyBroken |= r.bit()
 	}
 	return v
 }

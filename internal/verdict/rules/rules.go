@@ -228,8 +228,8 @@ type Result struct {
 	Remarked []*typesv1.Finding
 	// Signs is about the amounts of the step, or of the rows of a past.
 	Signs Signs
-	// Suspected is the set of the rules that the step breaks unless a missing step explains it. They are unchecked.
-	Suspected uint64
+	// PossiblyBroken is the set of the rules that the step breaks unless a missing step explains it. They are unchecked.
+	PossiblyBroken uint64
 }
 
 // check is the work on one step.
@@ -241,9 +241,9 @@ type check struct {
 	remarked []*typesv1.Finding
 	passed   uint64
 	signs    Signs
-	// wasUnchecked, suspected and impossible are those of the result.
-	wasUnchecked, suspected uint64
-	impossible              bool
+	// wasUnchecked, possiblyBroken and impossible are those of the result.
+	wasUnchecked, possiblyBroken uint64
+	impossible                   bool
 	// closed is a deadline that is not in use, whose memory the next one takes.
 	closed *statev1.RuleDeadline
 }
@@ -264,7 +264,7 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 }
 
 func (c *check) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.suspected}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.possiblyBroken}
 }
 
 // Clone returns a copy of a state that shares nothing with it.
@@ -378,7 +378,7 @@ func (c *check) trigger(r *rule, key string, m memory) *cause {
 func (c *check) require(r *rule, key string, m memory) *cause {
 	v := r.run(c.Step, m.values)
 	if c.Lacks != nil && v.unknown == nil {
-		v = c.suspect(r, v, c.despiteMissing(r, m, v))
+		v = c.notePossible(r, v, c.despiteMissing(r, m, v))
 	}
 	v = c.despiteUnsure(r, m, v)
 	c.weigh(r, m.values)

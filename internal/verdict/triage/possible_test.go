@@ -1,0 +1,144 @@
+package triage
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/settle"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// races is the ledger of a shard, in which instances have possible deviations.
+type races struct{ ledger.Ledger }
+
+func raceOf(action string) (ledger.Key, *possible.Deviation) {
+	d := possible.OfStep(model.Transition{From: "cancelled", Action: action, To: "cancelled"}, 4)
+	d.Reason = possible.CloseSteps
+	return possible.KeyOf("shop", "order", d), d
+}
+
+func (l races) add(action, id string, hour int) ledger.Key {
+	key, d := raceOf(action)
+	l.CountPossible(key, &statev1.ReportRecord{Time: nanos(at(hour)), Step: &statev1.StepRef{Key: &statev1.Key{Id: id}, Seq: 4}, Possible: d})
+	return key
+}
+
+// worldOf has the parts of some shards. What came after the hour 10 is young.
+func worldOf(most int, shards ...races) *world {
+	w := newWorld()
+	w.KnowsDoubts = true
+	for _, l := range shards {
+		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), at(10).AsTime(), most)...)
+	}
+	return w
+}
+
+// markOnly decides on one line at an hour.
+func (w *world) markOnly(id, state string, hour int) {
+	mark, s := w.marks(state, hour), w.Specs["order"]
+	s.Decision = func(asked string) *statev1.Decision {
+		if asked != id {
+			return nil
+		}
+		return mark
+	}
+	w.Specs["order"] = s
+}
+
+func TestAKnownPossibleDeviationHidesNoOther(t *testing.T) {
+	a, b := races{ledger.New()}, races{ledger.New()}
+	known := a.add("remind", "o-1", 1)
+	a.add("charge", "o-2", 2)
+	b.add("charge", "o-3", 3)
+	w := worldOf(10, a, b)
+	w.markOnly(known.ID(), Known, 2)
+	resp := w.list()
+
+	const headline = "No deviations in 1,204 steps of 310 instances; 1 possible deviation; known: 1 possible deviation"
+	if s := resp.Summary; s.Headline != headline || s.Possible != 1 || s.Gate != "" || s.UncheckedGate == "" {
+		t.Errorf("the summary is %v", s)
+	}
+	if len(resp.BlindSpots) != 1 {
+		t.Fatalf("the open lines are %v", resp.BlindSpots)
+	}
+	line := resp.BlindSpots[0]
+	got := fmt.Sprintln(line.Kind, line.Count, line.Instances, line.Example.Instance, line.Text, line.Remedy, line.Where)
+	for _, want := range []string{"order_unknown 2 2 o-3 ", "2 instances: cancelled --[charge]-> cancelled.", "too closely", "row's version", line.Id + `" in possible_deviations`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q", got, want)
+		}
+	}
+}
+
+func TestTheLifeOfAPossibleDeviation(t *testing.T) {
+	for name, c := range map[string]struct {
+		// then happens after the first instance, which was marked fixed at the hour 2 if fixed is set. child is split off.
+		then  func(parent, child races, key ledger.Key)
+		fixed bool
+		want  string
+	}{
+		"it stands":              {then: func(races, races, ledger.Key) {}, want: "open 1"},
+		"its instance is gone":   {then: func(_, child races, key ledger.Key) { child.NoteGone(key) }, want: "fixed 1"},
+		"a late step decides it": {then: func(_, child races, key ledger.Key) { child.WithdrawPossible(key, "o-1") }},
+		"it is back":             {then: func(l, _ races, _ ledger.Key) { l.add("charge", "o-2", 3) }, fixed: true, want: "back 2"},
+		"a decided instance does not bring it back": {
+			then: func(l, _ races, _ ledger.Key) { l.WithdrawPossible(l.add("charge", "o-2", 3), "o-2") }, fixed: true, want: "fixed 1",
+		},
+	} {
+		parent, child := races{ledger.New()}, races{ledger.New()}
+		key := parent.add("charge", "o-1", 1)
+		c.then(parent, child, key)
+		w := worldOf(10, parent, child)
+		if c.fixed {
+			w.markOnly(key.ID(), Fixed, 2)
+		}
+		var got []string
+		for _, b := range AllBlindSpots(w.list()) {
+			got = append(got, fmt.Sprint(b.State, " ", b.Count))
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyMessagesAndAlertsWaitForAPossibleDeviationToSettle(t *testing.T) {
+	l := races{ledger.New()}
+	l.add("charge", "settled", 1)
+	l.add("charge", "young", 11)
+	for i := range 9 {
+		l.add("remind", fmt.Sprint("young-", i), 11)
+	}
+	for want, settling := range map[string]*spexv1.Settling{"[9 2]": {AwaitThrough: at(11)}, "[1]": settle.AwaitNone()} {
+		w := worldOf(10, l)
+		w.req.Settling = settling
+		var counts []uint64
+		for _, b := range w.list().BlindSpots {
+			counts = append(counts, b.Count)
+		}
+		if got := fmt.Sprint(counts); got != want {
+			t.Errorf("with %v, the lines count %s, want %s", settling, got, want)
+		}
+	}
+}
+
+func TestPossibleDeviationsAreBounded(t *testing.T) {
+	const more = 7
+	l := races{ledger.New()}
+	for i := range ledger.MaxNamed + more {
+		l.add(fmt.Sprint("action-", i), "o-1", 1)
+	}
+	lines := worldOf(2*ledger.MaxNamed, l).list().BlindSpots
+	if len(lines) != ledger.MaxNamed+1 || lines[0].Count != more || !strings.Contains(lines[0].Text, "no room") {
+		t.Errorf("%d lines, and the most frequent is %v", len(lines), lines[0])
+	}
+	cut := worldOf(3, l).list()
+	if cut.Summary.Possible != 3 || Incomplete(cut).GetKind() != Truncated {
+		t.Errorf("a response with room for three has %v", cut.Summary)
+	}
+}
