@@ -85,6 +85,7 @@ func TestEveryKindOfReportHasItsRow(t *testing.T) {
 		typesv1.ReportKind_REPORT_KIND_UNSPECIFIED: "none", ledger.Unchecked: "a blind spot", typesv1.ReportKind_REPORT_KIND_WITHDRAWN: "it takes a finding back",
 		typesv1.ReportKind_REPORT_KIND_INITIALISED: "nothing is wrong", typesv1.ReportKind_REPORT_KIND_DELETED: "likewise",
 		typesv1.ReportKind_REPORT_KIND_PRUNED: "likewise", typesv1.ReportKind_REPORT_KIND_MODEL_MODE: "likewise",
+		ledger.Possible: "a line of its own among the blind spots; see TestCommandsShowPossibleDeviations",
 	}
 	for number := range typesv1.ReportKind_name {
 		kind := typesv1.ReportKind(number)
