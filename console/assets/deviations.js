@@ -1,7 +1,7 @@
 // What several pages show of the list of deviations. States, order and headline are those of the server.
 
 import { h, svg, name } from './dom.js';
-import { possibleMark } from './doubts.js';
+import { possibleMark, possibleTitle } from './doubts.js';
 import { ago, count, moment } from './format.js';
 import { author, instanceLink, link, specLink, step } from './parts.js';
 
@@ -84,7 +84,7 @@ export const allBlindSpots = found => [...found.blind_spots || [], ...found.mark
 export const isPossible = b => Boolean(b.possible);
 
 const possibleLine = (b, withSpec) => h(`li.${unsettled.includes(b.state) ? 'possible' : 'calm'}`, { 'data-key': b.id },
-  stateOf(b), ' ', possibleMark(), ': ', h('a.main', { href: linkTo(b) }, name(b.possible.title)),
+  stateOf(b), ' ', possibleMark(), ': ', h('a.main', { href: linkTo(b) }, possibleTitle(b.possible)),
   h('small', null, withSpec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ' · '] : null,
     h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, count(b.count, 'instance')), ' · ', b.id),
   h('small', null, unsettled.includes(b.state) ? [name(b.possible.why), ' ', name(b.possible.remedy)] : decided(b) ?? name(b.remedy)));

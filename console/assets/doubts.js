@@ -2,7 +2,7 @@
 
 import { h, name, visible } from './dom.js';
 import { count } from './format.js';
-import { link, mark } from './parts.js';
+import { link, mark, step } from './parts.js';
 
 /** @typedef {{kind: string, label: string, text: string}} Doubt */
 
@@ -23,10 +23,13 @@ export const doubtsOf = i => i.not_checked ? i.not_checked.reasons : olderDoubts
 const looks = { possible_deviation: 'possible', lost: 'violates' };
 const lookOf = doubt => looks[doubt.kind] || 'unknown';
 
+/** Says what may deviate, as the list of deviations would. @type {(p: {kind: string, title: string, transition: object}) => HTMLElement} */
+export const possibleTitle = p => p.kind === 'REPORT_KIND_DEVIATION' ? step(p.transition) : name(p.title);
+
 /** Shows each label of the reasons of an instance once, and names its possible deviations. @type {(i: object) => unknown[]} */
 export const labelsOf = i => [...Map.groupBy(doubtsOf(i), doubt => doubt.label)].map(([label, doubts]) => [
   mark(lookOf(doubts[0]), name(label), visible(doubts.map(doubt => doubt.text).join(' '))),
-  lookOf(doubts[0]) === 'possible' ? (i.possible_deviations ?? []).map((p, n) => [n ? '; ' : ': ', name(p.title)]) : null,
+  lookOf(doubts[0]) === 'possible' ? (i.possible_deviations ?? []).map((p, n) => [n ? '; ' : ': ', possibleTitle(p)]) : null,
 ]);
 
 /** Shows the text of a reason. @type {(doubt: Doubt) => HTMLElement} */
@@ -37,4 +40,4 @@ export const possibleMark = () => mark('possible', 'possible deviation', 'A miss
 
 /** Shows a possible deviation at its step. @type {(p: {id: string, title: string, why: string, remedy: string}) => HTMLElement} */
 export const possibleAtStep = p => h('div.why.possible', null,
-  possibleMark(), ': ', h('a', { href: link(['deviations', p.id]) }, name(p.title)), '. ', name(p.why), ' ', name(p.remedy));
+  possibleMark(), ': ', h('a', { href: link(['deviations', p.id]) }, possibleTitle(p)), '. ', name(p.why), ' ', name(p.remedy));

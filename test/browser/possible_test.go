@@ -86,7 +86,7 @@ func TestPossibleDeviations(t *testing.T) {
 	}
 	inDoubt := func(page string) {
 		t.Helper()
-		holds(t, ctx, page+" looks neither fine nor proved", `!!document.querySelector('.headline.unknown') && !!document.querySelector('.mark.possible') && !document.querySelector('main .violates, main img')`)
+		holds(t, ctx, page+" looks neither fine nor proved", `!!document.querySelector('.headline.unknown') && !!document.querySelector('.mark.possible') && !document.querySelector('main :is(.headline, .state, .mark, .why, li).violates, main img')`)
 		if *images == "" {
 			return
 		}

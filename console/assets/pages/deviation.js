@@ -7,7 +7,7 @@ import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
 import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
-import { possibleMark } from '../doubts.js';
+import { possibleMark, possibleTitle } from '../doubts.js';
 import { ago, moment, number } from '../format.js';
 import { graph } from '../graph.js';
 import { actionNoun } from '../steptext.js';
@@ -144,14 +144,15 @@ function absent(data, { path, query }) {
 // notChecked is the page of a possible deviation, or of another line of what was not checked.
 function notChecked({ found, spot: b }) {
   const form = mayDecide(b.spec) ? triageForm({ heading: h('h2', 'Triage'), d: b }) : h('p.quiet', null, 'Your token may read, and not set the state of this line.');
-  const top = b.possible ? headline(lookOf(b), ['Possible deviation: ', name(b.possible.title)], [stateOf(b), ' ', possibleMark(), ', which is not proved'])
+  const examples = b.possible ? b.occurrences.map(o => ({ ...o, explanation: '' })) : b.occurrences; // the text would only repeat the row
+  const top = b.possible ? headline(lookOf(b), ['Possible deviation: ', possibleTitle(b.possible)], [stateOf(b), ' ', possibleMark(), ', which is not proved'])
     : headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]);
   return [top, missing(found),
     h('div.split.detail', { 'data-key': b.id },
       h('div', null, h('p.explanation', null, name(b.text)), h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
         facts([Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)], b.last_time && ['Last', ago(b.last_time)]])),
       h('aside', null, b.marks.length ? form : null),
-      h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(b.occurrences)) : null,
+      h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(examples)) : null,
         b.where ? h('p', null, h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, 'List its instances')) : null)),
     command(`spex deviations ${b.id}`)];
 }
