@@ -96,6 +96,7 @@ func TestAChargeAfterACancellationReachesAPerson(t *testing.T) {
 	b := startBilling(t, "nothing", "")
 	b.handOver(handovers)
 	handover := b.awaitMessage("not_checked", chargeBeforeActivate).Data.Deviation
+	namedBeforeMark := len(slices.DeleteFunc(b.subscriptions(), func(s subscription) bool { return !s.isNamed(chargeBeforeActivate) }))
 	b.spex.spex("deviations", "mark", "known", handover, "--owner", "billing", "--note", "the biller is quick")
 	b.handOver(handovers)
 	b.gate("--fail-on-unchecked", 0, "")
@@ -125,8 +126,8 @@ func TestAChargeAfterACancellationReachesAPerson(t *testing.T) {
 			t.Errorf("after the steps %v and %v, Spex says %v", s.rival, s.charge, s.Instance)
 		}
 	}
-	if tally.handoversNamed <= handovers {
-		t.Errorf("only %d handovers are in doubt, so perhaps none came after the mark", tally.handoversNamed)
+	if tally.handoversNamed <= namedBeforeMark {
+		t.Error("no handover has come into doubt since the mark")
 	}
 	if 2*tally.named < tally.closeBugs {
 		t.Errorf("%d of %d charges after a cancellation are named", tally.named, tally.closeBugs)
