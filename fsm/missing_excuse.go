@@ -188,20 +188,25 @@ func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r
 	return c, ruling{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
-// pass notes the result of cross for a step that is in the history.
-func (x excuser) pass(seq uint64, c lack.Crossing) {
+// pass notes the result of cross for a step that is in the history. plain is its transition without the missing steps.
+func (x excuser) pass(seq uint64, plain model.Transition, c lack.Crossing) {
 	t := x.in.history.at(seq).t
 	x.in.possible = c.After(x.in.possible, t.To)
 	if c.Explains() {
-		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(*t, seq))
+		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(plain, seq))
 	}
 }
 
 // excuse notes that a finding is unchecked: in the history, and as a possible deviation of the instance.
 func (x excuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
-	reason := x.in.missing.Reason()
-	x.in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: reason, Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
-	x.name(d, reason, true)
+	x.keepUnchecked(f)
+	x.name(d, x.in.missing.Reason(), true)
+}
+
+// keepUnchecked notes in the history that a finding is unchecked.
+func (x excuser) keepUnchecked(f *typesv1.Finding) {
+	in := x.in
+	in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
 }
 
 // nameRule names the rule of an unchecked finding as possibly broken, if it is in a set of rules.Result.PossiblyBroken.
@@ -252,7 +257,8 @@ func (x excuser) opened(seq uint64) int64 {
 // mayHaveLeft reports whether the instance may have made progress from the state after a step by a time, or was never in that state.
 func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	earlier, table := x.in.missing.By(due), x.p.table()
-	if len(earlier) > 0 && len(x.in.possible.GetStates()) > 0 && state == x.in.state {
+	presentStay := state == x.in.state && (x.entry.level < feature.OwnDeadlines || x.in.staysSince(seq))
+	if len(earlier) > 0 && len(x.in.possible.GetStates()) > 0 && presentStay {
 		return true
 	}
 	progresses := func(action string) bool {
@@ -262,6 +268,17 @@ func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	return slices.ContainsFunc(earlier.After(x.since(seq)), func(m *statev1.MissingStep) bool {
 		return len(m.Actions) == 0 || slices.ContainsFunc(m.Actions, progresses)
 	})
+}
+
+// staysSince reports whether no kept step has changed the state of an instance after a step.
+func (in *instance) staysSince(seq uint64) bool {
+	h := &in.history
+	for n := in.latest(); n != seq && h.has(n); n = h.before(n) {
+		if t := h.at(n).t; t.From != t.To {
+			return false
+		}
+	}
+	return true
 }
 
 // excusesDeadline makes a finding unchecked if a missing step may have met its deadline, and reports whether it did.
@@ -279,17 +296,34 @@ func (x excuser) excusesDeadline(f *typesv1.Finding) bool {
 
 // makeRoomForDeadlines excuses the deadlines that a step would open again, if a missing step before it may have met them. The step
 // then gets its own deadline, whether or not the timers have ended the old one, and a replay comes to the same result.
-func (x excuser) makeRoomForDeadlines(seq uint64) {
+// A deadline that has not passed yet is no fault, and so no possible deviation.
+func (x excuser) makeRoomForDeadlines(seq uint64, req *request) {
 	if len(x.in.rules.GetDeadlines()) == 0 {
 		return
 	}
 	st, earlier := x.in.history.at(seq), x
 	earlier.in = new(*x.in)
 	earlier.in.missing = x.before(seq, st)
-	inTheWay := func(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
-		return x.p.ruleSet.OnlyOpens(f.Rule, st.t.Action) && earlier.mayHaveMet(f)
+	var running []*typesv1.Finding
+	inTheWay := func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		if !x.p.ruleSet.OnlyOpens(f.Rule, st.t.Action) || !earlier.mayHaveMet(f) {
+			return false
+		}
+		if x.entry.level < feature.OwnDeadlines {
+			return true
+		}
+		next := x.ruleStep(x.p, x.in, seq, req)
+		again, passed := x.p.ruleSet.OpensAgain(&next, f), d.Due < st.when(seq, 0).Time
+		if again && !passed {
+			running = append(running, f)
+		}
+		return again && passed
 	}
 	x.takeResult(x.p, x.key, x.in, x.p.ruleSet.ExpireIf(x.in.rules, inTheWay))
+	for _, f := range running {
+		x.p.ruleSet.Drop(x.in.rules, f)
+		x.keepUnchecked(f)
+	}
 }
 
 // excusesIdling is excusesDeadline for the transition timeout after a step.

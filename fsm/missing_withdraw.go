@@ -42,7 +42,7 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 			if c.Explains() {
 				x.withdrawStep(w, seq)
 			}
-			x.pass(seq, c)
+			x.pass(seq, *h.at(seq).t, c)
 			x.withdrawBroken(w, seq)
 		}
 		since = x.since(seq)

@@ -95,12 +95,10 @@ func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided)
 	h := &o.draft.history
 	a, b := o.steps[passed].Seq, o.steps[passing].Seq
 	reason := h.at(a).whyUnordered(h.at(b), o.judge.closeness(o.p))
-	for _, f := range o.faultsOf(r) {
-		if !slices.Contains(o.faults, f) {
-			name := r.nameOf(f)
-			name.Reason = reason
-			list = append(list, avoided{f, name, a})
-		}
+	for _, f := range unmatched(o.faultsOf(r), o.faults) {
+		name := r.nameOf(f)
+		name.Reason = reason
+		list = append(list, avoided{f, name, a})
 	}
 	return list
 }

@@ -192,6 +192,33 @@ func subset(some, all []fault) bool {
 	return !slices.ContainsFunc(some, func(f fault) bool { return !slices.Contains(all, f) })
 }
 
+// improves reports whether an order has only some faults of the best one, and no others.
+func (o *orderSearch) improves(faults []fault) bool {
+	if o.judge.entry.level < feature.SameDeadline {
+		return len(faults) < len(o.faults) && subset(faults, o.faults)
+	}
+	return len(faults) < len(o.faults) && len(unmatched(faults, o.faults)) == 0
+}
+
+// unmatched returns the faults that others do not match, one for one. Two missed deadlines match whichever steps have opened them.
+func unmatched(faults, others []fault) (rest []fault) {
+	others = slices.Clone(others)
+	for _, f := range faults {
+		i := slices.IndexFunc(others, func(o fault) bool {
+			if f.kind == rules.Overdue || f.kind == rules.Timeout {
+				o.seq = f.seq
+			}
+			return o == f
+		})
+		if i < 0 {
+			rest = append(rest, f)
+		} else {
+			others = slices.Delete(others, i, i+1)
+		}
+	}
+	return rest
+}
+
 // replay judges the draft in an arrangement, which follows from the choices of steps.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 	o.replays++
@@ -262,7 +289,7 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 	if r.refused != nil {
 		return
 	}
-	if faults := o.faultsOf(r); len(faults) < len(o.faults) && subset(faults, o.faults) {
+	if faults := o.faultsOf(r); o.improves(faults) {
 		o.best, o.steps, o.faults = r, steps, faults
 	}
 }

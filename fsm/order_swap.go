@@ -261,7 +261,7 @@ func (w *swapSearch) weigh(list []int) (faults []fault, better bool) {
 		return nil, false
 	}
 	faults = w.faultsOf(r)
-	better = len(faults) < len(w.faults) && subset(faults, w.faults)
+	better = w.improves(faults)
 	if better {
 		w.best, w.faults = r, faults
 	}

@@ -70,6 +70,8 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"clocks", "plan", "; order t=10.5s by=a; activate t=10.1s by=b", activatedEarly + " (clocks)"},
 		{"a late step decides it", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=8s; return t=12s", ""},
 		{"a rule", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a", `rule "covered" is broken` + closely},
+		{"beside a deadline that every order misses", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=10.6s by=a; wait",
+			"back; paid --[return]-> paid" + closely},
 		{"a deadline", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a; wait", `rule "soon" is overdue` + closely},
 
 		{"a missing step", "rental", "; pay t=10s missing=refused; close t=20s", "new --[close]-> closed (refused)"},
@@ -84,6 +86,11 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"a learned model", "sealed", "; credit n=5 t=20s; charge t=10s missing=dropped", `rule "covered" is broken (dropped)`},
 		{"beyond the history", "rental", "; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30) + "; pay t=10s missing=dropped",
 			"new --[close]-> closed (dropped)"},
+		{"not a deadline that still runs", "rental", "; pay t=5s; lend t=10s; return t=20s missing=dropped; charge t=25s; lend t=30s; return t=40s; wait",
+			"lent --[lend]-> lent (dropped)"},
+		{"the deadline of another key", "questions", "; ask n=1 t=10s; set t=20s missing=dropped; ask n=2 t=30s; set n=2 t=40s; wait", `rule "soon" is overdue (dropped)`},
+		{"which is met after all", "questions", "; ask n=1 t=10s; set t=20s missing=dropped; ask n=2 t=30s; set n=2 t=40s; set n=1 t=50s; wait", ""},
+		{"a step that seems to keep its state", "plan", "; order t=5s; activate t=7s missing=dropped; charge t=9s", "ordered --[charge]-> ordered (dropped)"},
 		{"a restore", "rental", "; restore; close t=11m", "new --[close]-> closed (restore)"},
 
 		{"exact times", "plan_exact", inOrder + race, "charge"},

@@ -223,6 +223,11 @@ const (
 	SourcesApart = 12
 	// Resynced: an instance knows of a resync after that step has left the history.
 	Resynced = 12
+	// OwnDeadlines: a mark ends a deadline early only for a step that opens it again, and doubts about the present state excuse no
+	// timeout of an earlier stay.
+	OwnDeadlines = 12
+	// SameDeadline: a missed deadline is the same fault in two orders, whichever step has opened it.
+	SameDeadline = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -56,6 +56,9 @@ func ask(address string, c call) (status int, answer any, err error) {
 // changing are the fields that differ from one run to the next.
 var changing = map[string]bool{"read": true, "reads": true, "acknowledged_shards": true, "index": true, "catalog_index": true, "duplicate": true, "age": true, "next_page_token": true}
 
+// wrongAdvice is what v0.6.0 said of close steps. A lower tolerance decides none of them.
+const wrongAdvice = " Also check your clocks, and lower clock_tolerance if they agree."
+
 // lost lists where an answer lacks or changes something that the earlier one had. New fields are fine.
 func lost(path string, before, now any) (list []string) {
 	switch before := before.(type) {
@@ -73,6 +76,10 @@ func lost(path string, before, now any) (list []string) {
 		}
 		for i := range before {
 			list = append(list, lost(fmt.Sprintf("%s[%d]", path, i), before[i], now[i])...)
+		}
+	case string:
+		if corrected := strings.TrimSuffix(before, wrongAdvice); now != corrected {
+			list = append(list, fmt.Sprintf("%s is %v, not %v", path, now, corrected))
 		}
 	default:
 		if !reflect.DeepEqual(before, now) {

@@ -76,6 +76,16 @@ func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 	if !slices.Contains(s.Expects(f.Rule), st.Action) {
 		return false
 	}
+	return s.hasKey(st, f)
+}
+
+// OpensAgain reports whether a step may open the deadline of a finding again, and does not meet it.
+func (s *Set) OpensAgain(st *Step, f *typesv1.Finding) bool {
+	return s.OnlyOpens(f.Rule, st.Action) && s.hasKey(st, f) && !s.rules[s.Index(f.Rule)].exempts(st, ofStep)
+}
+
+// hasKey reports whether a step has the key of a finding of a rule.
+func (s *Set) hasKey(st *Step, f *typesv1.Finding) bool {
 	key, why := (&check{Step: st, set: s}).key(s.rules[s.Index(f.Rule)])
 	return why == nil && slices.Equal(shortKey(key), f.Key)
 }
