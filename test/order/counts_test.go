@@ -27,6 +27,7 @@ const (
 const (
 	orderUnknown = "order_unknown"
 	outOfOrder   = "out_of_order"
+	lacksStep    = "lacks_step"
 )
 
 // counts has the net numbers of one specification, over all its shards and versions.

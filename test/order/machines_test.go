@@ -339,6 +339,8 @@ func ledgerCounter(k ledger.Key) counter {
 	switch outcome, isOutcome := k.Outcome(); {
 	case k == ledger.OrderUnknownKey(namespace, k.Spec):
 		return counter{unplaced, orderUnknown}
+	case outcome == ledger.LacksStep:
+		return counter{unplaced, lacksStep}
 	case isOutcome && (!outcome.IsUnchecked() || outcome.IsRefusal() || outcome == ledger.Held):
 		return counter{} // these count requests, and so depend on the arrivals
 	case isOutcome && (outcome == ledger.OutOfOrder || outcome == ledger.TooLate):

@@ -1,0 +1,88 @@
+package reference
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The kinds of faults.
+const (
+	Forbidden = "forbidden"
+	Broken    = "broken"
+	Overdue   = "overdue"
+	Timeout   = "timeout"
+)
+
+// A Fault is one thing that is wrong with a history.
+type Fault struct {
+	// Step is the number of the step at fault. For a deadline or a timeout, that is the first step after its end.
+	Step int
+	// Name is the transition, the rule, or the state of a timeout.
+	Kind, Name string
+	// Key is that of a deadline with per.
+	Key int
+}
+
+// Title says what is wrong, but not where.
+func (f Fault) Title() string { return f.Kind + " " + f.Name }
+
+func (f Fault) String() string { return fmt.Sprintf("#%d %s", f.Step, f.Title()) }
+
+// Faults is a set of faults.
+type Faults []Fault
+
+// Has reports whether a fault is in the set. A step that is forbidden in another state is the same fault.
+func (all Faults) Has(f Fault) bool {
+	return slices.ContainsFunc(all, func(o Fault) bool { return o == f || o.Step == f.Step && o.Kind == Forbidden && f.Kind == Forbidden })
+}
+
+// Without returns the set less some faults.
+func (all Faults) Without(some ...Fault) Faults {
+	return slices.DeleteFunc(slices.Clone(all), Faults(some).Has)
+}
+
+// An Instance is what a specification remembers of the steps so far. It is a comparable value.
+type Instance interface {
+	// Take returns the instance after a step, and the faults of that step.
+	Take(Step) (Instance, Faults)
+}
+
+// A check collects the faults of one step.
+type check struct {
+	Step
+	faults Faults
+}
+
+// move returns the state after a step that leads from some states to another one. An empty target keeps the state. A forbidden step
+// has happened too, so it also leads to its target.
+func (c *check) move(state, to string, from ...string) string {
+	if to == "" {
+		to = state
+	}
+	if !slices.Contains(from, state) {
+		c.faults = append(c.faults, Fault{Step: c.Number, Kind: Forbidden, Name: state + "-" + c.Action + ">" + to})
+	}
+	return to
+}
+
+func (c *check) require(rule string, holds bool) {
+	if !holds {
+		c.faults = append(c.faults, Fault{Step: c.Number, Kind: Broken, Name: rule})
+	}
+}
+
+// expire ends a deadline with a fault, if it has passed. A deadline of 0 is not open.
+func (c *check) expire(due *time.Duration, kind, name string, key int) {
+	if *due != 0 && *due < c.Time {
+		*due = 0
+		c.faults = append(c.faults, Fault{Step: c.Number, Kind: kind, Name: name, Key: key})
+	}
+}
+
+// open opens a deadline. It postpones none.
+func (c *check) open(due *time.Duration, within time.Duration) {
+	if *due == 0 {
+		*due = c.Time + within
+	}
+}

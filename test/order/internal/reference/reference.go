@@ -1,0 +1,203 @@
+// Package reference is the definition of a verdict, as a naive program for tests. It imports nothing of Spex. Change it only after
+// the manual.
+//
+// The evidence about an instance is its steps, what is proved about their order, and its holes. The plain reading has the steps by
+// version and time, with the holes empty. A history is any order that fits the evidence, with each hole empty or filled. A history
+// avoids a fault of the plain reading if it lacks that fault, and adds no other. A fault that no history avoids is a deviation. Any
+// other fault of the plain reading is a possible deviation.
+package reference
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// The steps with these actions are no steps of the instance. Their place in the order is proved.
+const (
+	// Look is a look at the clock, which finds the deadlines that have passed.
+	Look = "(look)"
+	// Rollout is the beginning of a rollout.
+	Rollout = "(rollout)"
+)
+
+// Keys is the number of values that Step.Key can have.
+const Keys = 2
+
+// A Step is something that an instance did after its beginning. Times count from a whole second.
+type Step struct {
+	// Number identifies the step. It is above 0.
+	Number               int
+	Action               string
+	Key, Amount, Balance int
+
+	Time, Arrived time.Duration
+	// Process is who has told of the step. Each table is a process.
+	Process string
+	// Committed is set if Time is that of a commit. There is one database.
+	Committed bool
+	// Version is that of the row, and Cause the number of a step that this step names. Either may be 0.
+	Version, Cause int
+	// Hole is set if the step is missing. Its data is then unknown.
+	Hole bool
+}
+
+// A Life is the evidence about an instance.
+type Life struct {
+	// Start is the instance after its beginning.
+	Start Instance
+	Steps []Step
+	// Tolerance and ExactTimes are clock_tolerance and event_times of the specification.
+	Tolerance  time.Duration
+	ExactTimes bool
+}
+
+// Plain returns the steps by version and time. Equal times keep the order of arrival.
+func (l Life) Plain() []Step {
+	return slices.SortedStableFunc(slices.Values(l.Steps), func(a, b Step) int {
+		if versionsDiffer(a, b) {
+			return cmp.Compare(a.Version, b.Version)
+		}
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Arrived, b.Arrived))
+	})
+}
+
+func versionsDiffer(a, b Step) bool {
+	return a.Version != 0 && b.Version != 0 && a.Version != b.Version
+}
+
+// proves reports whether the evidence proves the order of two steps. The plain reading has a before b.
+func (l Life) proves(a, b Step) bool {
+	apart := b.Time - a.Time
+	switch {
+	case a.Process == "" || b.Process == "": // a look or a rollout
+		return true
+	case b.Cause == a.Number, versionsDiffer(a, b), a.Committed && b.Committed:
+		return true
+	case b.Arrived < a.Arrived && apart <= l.Tolerance: // a clock may be wrong
+		return false
+	case a.Process == b.Process:
+		return true
+	case a.Time%time.Second == 0 && apart < time.Second:
+		return false
+	case a.Time%time.Millisecond == 0 && apart < time.Millisecond, apart == 0:
+		return false
+	case l.ExactTimes && !b.Committed: // a program takes its exact time before the commit
+		return true
+	}
+	return apart > 100*time.Millisecond
+}
+
+// Faults returns those of the plain reading, in its order.
+func (l Life) Faults() (all Faults) {
+	in := l.Start
+	for _, st := range l.Plain() {
+		if !st.Hole {
+			var faults Faults
+			in, faults = in.Take(st)
+			all = append(all, faults...)
+		}
+	}
+	return all
+}
+
+// reach is how many steps a step can pass in a search. No life has as many steps within the tolerance.
+const reach = 64
+
+// A place is a point of the search. All steps before first are taken, and so are those whose distance from first is a bit of ahead.
+type place struct {
+	first    int
+	ahead    uint64
+	instance Instance
+}
+
+func (p place) hasTaken(i int) bool { return p.ahead>>(i-p.first)&1 != 0 }
+
+func (p place) after(i int, in Instance) place {
+	p.ahead |= 1 << (i - p.first)
+	for p.ahead&1 != 0 {
+		p.first, p.ahead = p.first+1, p.ahead>>1
+	}
+	p.instance = in
+	return p
+}
+
+// History looks for a history that has no faults but the allowed ones, and returns its faults. It departs from the plain reading as late
+// as it can.
+func (l Life) History(allowed Faults) (faults Faults, found bool) {
+	steps, deadEnds := l.Plain(), map[place]bool{}
+	waits := func(p place, i int) bool {
+		for k := p.first; k < i; k++ {
+			if !p.hasTaken(k) && l.proves(steps[k], steps[i]) {
+				return true
+			}
+		}
+		return false
+	}
+	var search func(p place) bool
+	take := func(p place, i int, st Step) bool {
+		next, own := p.instance.Take(st)
+		if len(own.Without(allowed...)) > 0 || !search(p.after(i, next)) {
+			return false
+		}
+		faults = append(own, faults...)
+		return true
+	}
+	fill := func(p place, i int) bool {
+		for key := range Keys {
+			if take(p, i, Step{Number: steps[i].Number, Action: steps[i].Action, Time: steps[i].Time, Key: key, Hole: true}) {
+				return true
+			}
+		}
+		return false
+	}
+	search = func(p place) bool {
+		if p.first == len(steps) {
+			return true
+		}
+		for i := p.first; i < min(p.first+reach, len(steps)) && !deadEnds[p]; i++ {
+			switch {
+			case p.hasTaken(i), waits(p, i):
+			case !steps[i].Hole && take(p, i, steps[i]):
+				return true
+			case steps[i].Hole && (search(p.after(i, p.instance)) || fill(p, i)):
+				return true
+			}
+		}
+		deadEnds[p] = true
+		return false
+	}
+	found = search(place{instance: l.Start})
+	return faults, found
+}
+
+// A Verdict sorts the faults of a plain reading.
+type Verdict struct {
+	// Provable has the faults that no history avoids.
+	Provable Faults
+	// Doubts has the first fault of each race or hole. It lacks the faults that only follow from these.
+	Doubts Faults
+}
+
+// Verdict judges a life.
+func (l Life) Verdict() (v Verdict) {
+	plain := l.Faults()
+	left := plain
+	for _, f := range plain {
+		if !left.Has(f) {
+			continue
+		}
+		if fewer, avoided := l.History(left.Without(f)); avoided {
+			v.Doubts, left = append(v.Doubts, f), fewer
+		} else if len(left) == len(plain) || !l.Avoids(plain, f) {
+			v.Provable = append(v.Provable, f)
+		}
+	}
+	return v
+}
+
+// Avoids reports whether a history lacks one of some faults, and adds none.
+func (l Life) Avoids(all Faults, f Fault) bool {
+	_, found := l.History(all.Without(f))
+	return found
+}

@@ -1,0 +1,262 @@
+package reference
+
+import "time"
+
+// A Specification is a file, and what its author means. Each instance begins in the state new, which the action open leaves.
+type Specification struct {
+	Name string
+	// Text is the file without its name and its data. NewText is the file of a rollout, if there is one.
+	Text, NewText string
+	// Actions has those that can follow open, each as often as it should be tried. NewActions has those that NewText adds.
+	Actions, NewActions []string
+	Start               Instance
+}
+
+// Rental has deadlines, a timeout, when, last.A.F, last.A.time, and a rollout. The key is the customer.
+var Rental = Specification{
+	Name: "rental",
+	Text: `
+transitions:
+  - [new, open, idle]
+  - [idle, lend, lent]
+  - [lent, return, idle]
+  - [idle, suspend, suspended]
+  - [suspended, resume, idle]
+  - {action: charge, in: [lent]}
+  - {action: locate, in: [idle, lent, suspended]}
+timeouts: {suspended: 90m}
+rules:
+  - {name: back, action: lend, expect: return, within: 3h}
+  - {name: tracked, action: [lend, locate], when: state == "lent", expect: [locate, return], within: 90m}
+  - {name: same, action: return, require: count.lend == 0 || data.key == last.lend.key}
+  - {name: spaced, action: charge, require: count.charge == 0 || time - last.charge.time >= duration("4s")}
+`,
+	NewText: `
+transitions:
+  - [new, open, idle]
+  - [idle, lend, lent]
+  - [lent, return, idle]
+  - [idle, suspend, suspended]
+  - [suspended, unblock, idle]
+  - {action: charge, in: [lent]}
+  - {action: locate, in: [idle, lent, suspended]}
+timeouts: {suspended: 90m}
+rules:
+  - {name: back, action: lend, expect: return, within: 3h}
+  - {name: tracked, action: [lend, locate], when: state == "lent", expect: [locate, return], within: 90m}
+  - {name: same, action: return, per: [amount], require: count.lend == 0 || data.key == last.lend.key}
+  - {name: spaced, action: charge, require: count.charge == 0 || time - last.charge.time >= duration("2s")}
+`,
+	Actions:    []string{"lend", "lend", "return", "return", "suspend", "resume", "charge", "charge", "locate"},
+	NewActions: []string{"unblock"},
+	Start:      rental{state: "new"},
+}
+
+type rental struct {
+	state                    string
+	back, tracked, suspended time.Duration
+	everLent                 bool
+	customer                 int
+	charged                  time.Duration
+	// merged is set during the rollout. Both ways are allowed then, same is suspended, and spaced is broken only if both forms are.
+	merged bool
+}
+
+func (r rental) Take(st Step) (Instance, Faults) {
+	c, before := check{Step: st}, r.state
+	c.expire(&r.back, Overdue, "back", 0)
+	c.expire(&r.tracked, Overdue, "tracked", 0)
+	c.expire(&r.suspended, Timeout, "suspended", 0)
+	switch st.Action {
+	case Rollout:
+		r.merged = true
+	case "open":
+		r.state = c.move(r.state, "idle", "new")
+	case "lend":
+		r.state = c.move(r.state, "lent", "idle")
+		r.everLent, r.customer = true, st.Key
+		c.open(&r.back, 3*time.Hour)
+		c.open(&r.tracked, 90*time.Minute)
+	case "return":
+		r.state = c.move(r.state, "idle", "lent")
+		c.require("same", r.merged || !r.everLent || st.Key == r.customer)
+		r.back, r.tracked = 0, 0
+	case "suspend":
+		r.state = c.move(r.state, "suspended", "idle")
+	case "resume", "unblock":
+		r.state = c.move(r.state, "idle", "suspended")
+	case "charge":
+		c.move(r.state, "", "lent")
+		since := st.Time - r.charged
+		c.require("spaced", r.charged == 0 || since >= 4*time.Second || r.merged && since >= 2*time.Second)
+		r.charged = st.Time
+	case "locate":
+		c.move(r.state, "", "idle", "lent", "suspended")
+		r.tracked = 0
+		if r.state == "lent" {
+			c.open(&r.tracked, 90*time.Minute)
+		}
+	}
+	if r.state != "suspended" {
+		r.suspended = 0
+	} else if before != "suspended" {
+		c.open(&r.suspended, 90*time.Minute)
+	}
+	return r, c.faults
+}
+
+// Wallet has last.F. Only open, deposit and withdraw have a balance.
+var Wallet = Specification{
+	Name: "wallet",
+	Text: `
+transitions:
+  - [new, open, active]
+  - [active, freeze, frozen]
+  - [frozen, thaw, active]
+  - {action: deposit, in: [active, frozen]}
+  - {action: withdraw, in: [active]}
+rules:
+  - {name: adds, action: deposit, require: '!has(last.balance) || data.balance == last.balance + data.amount'}
+  - {name: subtracts, action: withdraw, require: '!has(last.balance) || data.balance == last.balance - data.amount'}
+`,
+	Actions: []string{"deposit", "deposit", "withdraw", "withdraw", "freeze", "thaw"},
+	Start:   wallet{state: "new"},
+}
+
+type wallet struct {
+	state   string
+	balance int
+	known   bool
+}
+
+func (w wallet) Take(st Step) (Instance, Faults) {
+	c := check{Step: st}
+	checked := w.known && !st.Hole
+	switch st.Action {
+	case "open":
+		w.state = c.move(w.state, "active", "new")
+		w.balance, w.known = st.Balance, !st.Hole
+	case "freeze":
+		w.state = c.move(w.state, "frozen", "active")
+	case "thaw":
+		w.state = c.move(w.state, "active", "frozen")
+	case "deposit":
+		c.move(w.state, "", "active", "frozen")
+		c.require("adds", !checked || st.Balance == w.balance+st.Amount)
+		w.balance, w.known = st.Balance, !st.Hole
+	case "withdraw":
+		c.move(w.state, "", "active")
+		c.require("subtracts", !checked || st.Balance == w.balance-st.Amount)
+		w.balance, w.known = st.Balance, !st.Hole
+	}
+	return w, c.faults
+}
+
+// Card has sums. No amount is negative, but a booking with the key 1 is a negative term.
+var Card = Specification{
+	Name: "card",
+	Text: `
+transitions:
+  - [new, open, active]
+  - [active, block, blocked]
+  - [[active, blocked], load, active]
+  - {action: spend, in: [active]}
+  - {action: book, in: [active, blocked]}
+rules:
+  - {name: covered, action: spend, require: sum.spend.amount + data.amount <= sum.load.amount}
+  - {name: ceiling, action: load, require: sum.load.amount + data.amount - sum.spend.amount <= 12}
+  - {name: credit, action: book, when: data.key == "0", require: 'sum(book, data.key == "0" ? data.amount : -data.amount) + data.amount <= 10'}
+`,
+	Actions: []string{"load", "spend", "book", "book", "block"},
+	Start:   card{state: "new"},
+}
+
+type card struct {
+	state      string
+	left, debt int
+	// After a hole, left may be higher or lower than it seems, and debt may be lower.
+	mayBeMore, mayBeLess, mayBeRepaid bool
+}
+
+func (k card) Take(st Step) (Instance, Faults) {
+	c := check{Step: st}
+	switch st.Action {
+	case "open":
+		k.state = c.move(k.state, "active", "new")
+	case "block":
+		k.state = c.move(k.state, "blocked", "active")
+	case "load":
+		k.state = c.move(k.state, "active", "active", "blocked")
+		k.left += st.Amount
+		k.mayBeMore = k.mayBeMore || st.Hole
+		c.require("ceiling", k.left <= 12 || k.mayBeLess)
+	case "spend":
+		c.move(k.state, "", "active")
+		k.left -= st.Amount
+		k.mayBeLess = k.mayBeLess || st.Hole
+		c.require("covered", k.left >= 0 || k.mayBeMore)
+	case "book":
+		c.move(k.state, "", "active", "blocked")
+		if st.Key == 0 {
+			k.debt += st.Amount
+			c.require("credit", k.debt <= 10 || k.mayBeRepaid)
+		} else {
+			k.debt -= st.Amount
+			k.mayBeRepaid = k.mayBeRepaid || st.Hole
+		}
+	}
+	return k, c.faults
+}
+
+// Show has counts, per and for_every. The key is a seat.
+var Show = Specification{
+	Name: "show",
+	Text: `
+transitions:
+  - [new, open, selling]
+  - [selling, close, closed]
+  - [closed, reopen, selling]
+  - {action: reserve, in: [selling]}
+  - {action: release, in: [selling, closed]}
+rules:
+  - {name: free, action: reserve, per: [key], require: count.reserve <= count.release}
+  - {name: taken, action: release, per: [key], require: count.release < count.reserve}
+  - {name: released, action: reserve, per: [key], expect: release, within: 3h}
+  - {name: empty, action: close, for_every: [key], require: count.release >= count.reserve}
+`,
+	Actions: []string{"reserve", "reserve", "release", "release", "close", "reopen"},
+	Start:   show{state: "new"},
+}
+
+type show struct {
+	state    string
+	held     [Keys]int
+	released [Keys]time.Duration
+}
+
+func (s show) Take(st Step) (Instance, Faults) {
+	c := check{Step: st}
+	for seat := range Keys {
+		c.expire(&s.released[seat], Overdue, "released", seat)
+	}
+	switch st.Action {
+	case "open":
+		s.state = c.move(s.state, "selling", "new")
+	case "reopen":
+		s.state = c.move(s.state, "selling", "closed")
+	case "close":
+		s.state = c.move(s.state, "closed", "selling")
+		c.require("empty", max(s.held[0], s.held[1]) <= 0)
+	case "reserve":
+		c.move(s.state, "", "selling")
+		c.require("free", s.held[st.Key] <= 0)
+		s.held[st.Key]++
+		c.open(&s.released[st.Key], 3*time.Hour)
+	case "release":
+		c.move(s.state, "", "selling", "closed")
+		c.require("taken", s.held[st.Key] > 0)
+		s.held[st.Key]--
+		s.released[st.Key] = 0
+	}
+	return s, c.faults
+}

@@ -1,0 +1,286 @@
+package order
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/test/order/internal/reference"
+)
+
+// This file is the generator for the reference. It only makes evidence: what that evidence proves is for the reference to say.
+
+// A setting is a kind of life.
+type setting struct {
+	name           string
+	specifications []reference.Specification
+	// scenes has what may happen between the ordinary steps.
+	scenes []scene
+	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
+	tables, onlyTables bool
+	versions, exact    bool
+	rollout            bool
+	// holes is how many steps go missing at least.
+	holes int
+	// busy lets all steps be close to others. overlapping lets one sender always be behind.
+	busy, overlapping bool
+}
+
+// The processes besides the services with a sender.
+const (
+	unnamedService = "unnamed"
+	rowsTable      = "rows"
+	childrenTable  = "children"
+)
+
+// A sender delivers its steps in their order.
+type sender struct {
+	delay, last time.Duration
+}
+
+// A life is an instance of a simulated system, and what Spex hears of it.
+type life struct {
+	reference.Life
+	setting
+	dice          dice
+	specification reference.Specification
+	actions       []string
+	senders       map[string]*sender
+	// refusals has the first attempts of the steps that were refused and sent again.
+	refusals []reference.Step
+	// seed decides what happens to the machines.
+	seed uint64
+	// inTransaction is set if the first two steps are one transaction.
+	inTransaction bool
+	// played has the name of each scene, by the number of its first step.
+	played map[int]string
+
+	// The rest is the true state of the system.
+	now              time.Duration
+	instance         reference.Instance
+	balance, version int
+}
+
+// scenesApart is the least number of ordinary steps between two scenes.
+const scenesApart = 10
+
+// drawLife makes a life of about so many steps.
+func drawLife(d dice, s setting, specification reference.Specification, steps int) *life {
+	l := &life{
+		Life:    reference.Life{Start: specification.Start, Tolerance: time.Second, ExactTimes: s.exact},
+		setting: s, dice: d, specification: specification, actions: specification.Actions,
+		senders: map[string]*sender{}, played: map[int]string{}, seed: d.Uint64(),
+		now: time.Second, instance: specification.Start, balance: 1000,
+	}
+	l.begin()
+	rolloutAt := d.between(0, steps/2)
+	for len(l.Steps) < steps || l.countHoles() < s.holes {
+		for range d.between(scenesApart, scenesApart+steps/10) {
+			l.ordinaryStep()
+			if l.countHoles() < s.holes && d.oneIn(4) {
+				l.Steps[len(l.Steps)-1].Hole = true
+			}
+		}
+		if s.rollout && len(l.Steps) >= rolloutAt && len(l.actions) == len(specification.Actions) {
+			l.pause(time.Minute, reference.Rollout)
+			l.actions = slices.Concat(l.actions, specification.NewActions)
+		}
+		l.play(pick(d, s.scenes...))
+	}
+	l.pause(pick(d, time.Minute, time.Minute, longSilence), reference.Look)
+	return l
+}
+
+// step returns the step with a number, or else the zero value.
+func (l *life) step(number int) reference.Step {
+	if i := slices.IndexFunc(l.Steps, func(st reference.Step) bool { return st.Number == number }); i >= 0 {
+		return l.Steps[i]
+	}
+	return reference.Step{}
+}
+
+func (l *life) countHoles() (n int) {
+	for _, st := range l.Steps {
+		if st.Hole {
+			n++
+		}
+	}
+	return n
+}
+
+// begin opens the instance. Beside a table, the service may tell of the next step of that transaction, with a time in whole milliseconds.
+func (l *life) begin() {
+	open := reference.Step{Action: "open", Balance: l.balance, Time: l.nextTime()}
+	open.Process = l.tellerOf(open)
+	l.happen(open)
+	l.tell(open)
+	if !l.tables || l.onlyTables {
+		return
+	}
+	next := l.find(1, func(steps ...reference.Step) bool {
+		return l.isCorrect(steps...) && l.tellerOf(steps[0]) == unnamedService
+	})[0]
+	next.Process, next.Time = unnamedService, open.Time.Truncate(time.Millisecond)
+	l.inTransaction = true
+	l.happen(next)
+	l.tell(next)
+}
+
+// nextTime returns a time for the next step that is no whole millisecond.
+func (l *life) nextTime() time.Duration {
+	pause := 110*time.Millisecond + l.dice.upTo(pick(l.dice, 500*time.Millisecond, 3*time.Second))
+	if l.busy {
+		pause = l.dice.upTo(40 * time.Millisecond)
+	}
+	return (l.now + pause).Truncate(time.Millisecond) + time.Duration(l.dice.between(1, 999))*time.Microsecond
+}
+
+// tellerOf returns a process that may tell of a step. No event is told twice.
+func (l *life) tellerOf(st reference.Step) string {
+	switch {
+	case l.onlyTables:
+		return pick(l.dice, rowsTable, childrenTable)
+	case !l.tables:
+		return fmt.Sprint("service", l.dice.IntN(4))
+	case slices.Contains([]string{"open", "lend", "suspend", "freeze", "withdraw", "block", "spend", "release", "reopen"}, st.Action):
+		return rowsTable
+	}
+	return unnamedService
+}
+
+func isTable(process string) bool { return process == rowsTable || process == childrenTable }
+
+// draw returns any step, as a process would take it that has read a balance.
+func (l *life) draw(balance int) reference.Step {
+	d := l.dice
+	st := reference.Step{Action: pick(d, l.actions...), Key: d.IntN(reference.Keys), Amount: d.between(1, 9), Balance: balance}
+	switch st.Action {
+	case "deposit":
+		st.Balance += st.Amount
+	case "withdraw":
+		st.Balance -= st.Amount
+	}
+	return st
+}
+
+// find draws the next steps until they are as wanted. They follow each other within milliseconds, and some have read an old balance.
+// It returns nil if it finds none.
+func (l *life) find(n int, wanted func(...reference.Step) bool) []reference.Step {
+	steps := make([]reference.Step, n)
+	for range 100 * n {
+		balance, at := l.balance, l.nextTime()
+		for i := range steps {
+			steps[i] = l.draw(pick(l.dice, balance, balance, balance, l.balance, balance+1))
+			steps[i].Number, steps[i].Time, steps[i].Process = len(l.Steps)+1+i, at, l.tellerOf(steps[i])
+			balance, at = steps[i].Balance, at+l.dice.upTo(10*time.Millisecond)
+		}
+		if wanted(steps...) {
+			return steps
+		}
+	}
+	return nil
+}
+
+// faultsOf returns the faults that some steps would have if they came next.
+func (l *life) faultsOf(steps ...reference.Step) (all reference.Faults) {
+	in := l.instance
+	for _, st := range steps {
+		var faults reference.Faults
+		in, faults = in.Take(st)
+		all = append(all, faults...)
+	}
+	return all
+}
+
+func (l *life) isCorrect(steps ...reference.Step) bool { return len(l.faultsOf(steps...)) == 0 }
+
+func (l *life) ordinaryStep() {
+	steps := l.find(1, l.isCorrect)
+	l.happen(steps...)
+	if l.busy {
+		steps[0].Time += l.dice.upTo(20 * time.Millisecond)
+		l.now = steps[0].Time - 10*time.Millisecond
+	}
+	l.tell(steps...)
+}
+
+// happen changes the true state of the system.
+func (l *life) happen(steps ...reference.Step) {
+	for _, st := range steps {
+		l.instance, _ = l.instance.Take(st)
+		l.now = max(l.now, st.Time)
+		if hasBalance(st) {
+			l.balance = st.Balance
+		}
+	}
+}
+
+func hasBalance(st reference.Step) bool {
+	return st.Action == "open" || st.Action == "deposit" || st.Action == "withdraw"
+}
+
+// tell adds steps to the evidence, and returns them there. It gives them their numbers, versions and arrivals.
+func (l *life) tell(steps ...reference.Step) []reference.Step {
+	for _, st := range steps {
+		st.Number, st.Committed = len(l.Steps)+1, isTable(st.Process)
+		if l.versions {
+			l.version++
+			st.Version = l.version
+		}
+		s := l.senderOf(st.Process)
+		l.arrive(&st, max(l.now, st.Time)+l.dice.upTo(s.delay))
+		l.Steps = append(l.Steps, st)
+	}
+	return l.Steps[len(l.Steps)-len(steps):]
+}
+
+// arrive lets a step arrive at a time, or else right after the previous step of its sender. No two steps arrive at once.
+func (l *life) arrive(st *reference.Step, at time.Duration) {
+	s := l.senderOf(st.Process)
+	st.Arrived = max(at, s.last).Truncate(time.Microsecond) + time.Microsecond + time.Duration(st.Number%1000)
+	s.last = st.Arrived
+}
+
+func (l *life) senderOf(process string) *sender {
+	if l.senders[process] == nil {
+		delay := pick(l.dice, 10*time.Millisecond, 10*time.Millisecond, 500*time.Millisecond, 3*time.Second)
+		if l.overlapping && len(l.senders) > 0 {
+			delay = 15 * time.Second
+		}
+		l.senders[process] = &sender{delay: delay}
+	}
+	return l.senders[process]
+}
+
+// pause lets time pass, and ends with a look at the clock or with a rollout.
+func (l *life) pause(length time.Duration, action string) {
+	st := reference.Step{Number: len(l.Steps) + 1, Action: action, Time: l.now + length, Arrived: l.now + length}
+	l.happen(st)
+	l.Steps = append(l.Steps, st)
+	l.now += 2 * time.Second
+}
+
+func (l *life) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s, by version and time:\n", l.specification.Name)
+	for _, st := range l.Plain() {
+		fmt.Fprintf(&b, "#%d %s key=%d amount=%d balance=%d at %v by %s, arrives %v later",
+			st.Number, st.Action, st.Key, st.Amount, st.Balance, st.Time, cmp.Or(st.Process, "nobody"), (st.Arrived - st.Time).Round(time.Microsecond))
+		if st.Version != 0 {
+			fmt.Fprintf(&b, ", version %d", st.Version)
+		}
+		if st.Cause != 0 {
+			fmt.Fprintf(&b, ", after #%d", st.Cause)
+		}
+		if st.Hole {
+			b.WriteString(", MISSING")
+		}
+		if scene := l.played[st.Number]; scene != "" {
+			fmt.Fprintf(&b, " (%s)", scene)
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
