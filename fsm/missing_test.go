@@ -147,11 +147,12 @@ func correctRental(dice *rand.Rand, steps int) (actions []string) {
 	return actions
 }
 
-// TestACorrectInstanceIsNeverAccused loses steps, sends some of them after all, and lets one sender fall behind.
-func TestACorrectInstanceIsNeverAccused(t *testing.T) {
+// This test loses steps, sends some of them after all, and lets one sender fall behind. The reference in test/order does that for
+// 'model: specification', and knows no learned model.
+func TestALearnedModelAccusesNoCorrectInstance(t *testing.T) {
 	dice := rand.New(rand.NewPCG(seed.First(), 1))
-	for round := range long.Pick(600, 6000) {
-		file := []string{"rental", "rental_learned", "sealed"}[round%3]
+	for round := range long.Pick(400, 4000) {
+		file := []string{"rental_learned", "sealed"}[round%2]
 		var queues [2][]string
 		var again []string
 		whole := true
@@ -183,8 +184,7 @@ func TestACorrectInstanceIsNeverAccused(t *testing.T) {
 		}
 		r.play(strings.Join(slices.Concat(again, []string{"wait"}), ";"))
 		got := r.outcome()
-		switch {
-		case len(r.accusations()) > 0, !whole && !strings.Contains(got, "(lacks)"), whole && file == "rental" && got != "":
+		if len(r.accusations()) > 0 || !whole && !strings.Contains(got, "(lacks)") {
 			t.Errorf("%s: %q after %s", file, got, r)
 		}
 	}

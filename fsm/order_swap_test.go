@@ -2,13 +2,10 @@ package fsm
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/testkit/long"
-	"github.com/spexio/spex/internal/testkit/seed"
 )
 
 func TestCloseStepsProveNoOrder(t *testing.T) {
@@ -34,78 +31,6 @@ func TestAStepDatedBeforeTheBeginning(t *testing.T) {
 		{"excuses nothing", "sealed", "begin; close t=20s; pay t=-5h missing=refused", "close (lacks)", ""},
 		{"makes no deadline pass", "rental", "begin; pay t=10s; lend t=-5h; return t=30s", "(time)", ""},
 	})
-}
-
-// someMergeIsCorrect reports whether the steps of some processes can follow the first ones in a correct order.
-func someMergeIsCorrect(first []string, processes [3][]string) bool {
-	if !rentalIsCorrect(first) {
-		return false
-	}
-	done := true
-	for i, steps := range processes {
-		if len(steps) == 0 {
-			continue
-		}
-		done = false
-		rest := processes
-		rest[i] = steps[1:]
-		if someMergeIsCorrect(append(slices.Clip(first), steps[0]), rest) {
-			return true
-		}
-	}
-	return done
-}
-
-// TestSwapsAgainstAllOrders gives the steps of three processes the same second, in any order of arrival.
-func TestSwapsAgainstAllOrders(t *testing.T) {
-	dice := rand.New(rand.NewPCG(seed.First(), 2))
-	for range long.Pick(600, 6000) {
-		actions := correctRental(dice, dice.IntN(5))
-		if dice.IntN(3) == 0 {
-			actions[dice.IntN(len(actions))] = rentalActions[dice.IntN(len(rentalActions))]
-		}
-		dice.Shuffle(len(actions), func(i, k int) { actions[i], actions[k] = actions[k], actions[i] })
-		r := newRental(t, "rental", FeatureLevel)
-		r.play("begin")
-		var processes [3][]string
-		for _, action := range actions {
-			by := dice.IntN(3)
-			processes[by] = append(processes[by], action)
-			r.play(fmt.Sprintf("%s n=1 t=10s by=%d", action, by))
-		}
-		got := r.outcome()
-		right := len(r.accusations()) > 0
-		if rentalIsCorrect(actions) {
-			right = got == ""
-		} else if someMergeIsCorrect(nil, processes) {
-			right = got == "(order)"
-		}
-		if !right {
-			t.Errorf("%q after %s", got, r)
-		}
-	}
-}
-
-// TestNoHandoverIsAccused lets each process take its time up to 80 ms after its step, and the steps arrive in any order.
-func TestNoHandoverIsAccused(t *testing.T) {
-	dice := rand.New(rand.NewPCG(seed.First(), 3))
-	for range long.Pick(600, 6000) {
-		var lines []string
-		happened := 10_001
-		for process, action := range correctRental(dice, dice.IntN(6)) {
-			happened += []int{10, 50, 400}[dice.IntN(3)]
-			lines = append(lines, fmt.Sprintf("%s n=1 t=%dms by=%d", action, happened+10*dice.IntN(9), process))
-		}
-		r := newRental(t, "rental", FeatureLevel)
-		r.play("begin")
-		for _, i := range dice.Perm(len(lines)) {
-			r.play(lines[i])
-		}
-		r.play("wait")
-		if got := r.outcome(); got != "" && got != "(order)" {
-			t.Errorf("%q after %s", got, r)
-		}
-	}
 }
 
 // numberedSteps fills a format with the numbers from 1 to n.

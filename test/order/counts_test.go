@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // The places that count.
@@ -19,6 +20,8 @@ const (
 	// booked has the findings of rules and the timeouts in the ledger, unplaced its instances and steps that are not checked.
 	booked   = "ledger"
 	unplaced = "not checked"
+	// suspected has the instances of each possible deviation in the ledger.
+	suspected = "possible"
 	// reported has the reports less their withdrawals, for each instance.
 	reported = "reports"
 )
@@ -27,7 +30,6 @@ const (
 const (
 	orderUnknown = "order_unknown"
 	outOfOrder   = "out_of_order"
-	lacksStep    = "lacks_step"
 )
 
 // counts has the net numbers of one specification, over all its shards and versions.
@@ -62,6 +64,13 @@ func (c counts) addVerdict(id string, v verdict) {
 			c.add(1, booked, what)
 		}
 		c.add(1, reported, id+" "+what)
+	}
+}
+
+// addSuspicions adds the possible deviations of an instance.
+func (c counts) addSuspicions(in *spexv1.Instance) {
+	for _, p := range in.GetPossibleDeviations() {
+		c.add(1, suspected, titleOf(p))
 	}
 }
 

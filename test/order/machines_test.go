@@ -305,7 +305,7 @@ func (m *machines) counts(spec string) (counts, []string) {
 	}
 	m.checkImpacts(spec)
 	m.checkVersions(spec)
-	return sum, []string{listed, ruled, tallied, passed, booked, unplaced, reported}
+	return sum, []string{listed, ruled, tallied, passed, booked, unplaced, suspected, reported}
 }
 
 // checkVersions checks that no version has more withdrawals than findings. The sum over all versions would hide that.
@@ -337,10 +337,12 @@ func nameOf(t model.Transition) string {
 
 func ledgerCounter(k ledger.Key) counter {
 	switch outcome, isOutcome := k.Outcome(); {
+	case k.Kind == ledger.Possible:
+		fault, _ := k.Fault()
+		t := fault.Transition
+		return counter{suspected, titleOf(&typesv1.PossibleDeviation{Kind: fault.Kind, Rule: fault.Rule, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}})}
 	case k == ledger.OrderUnknownKey(namespace, k.Spec):
 		return counter{unplaced, orderUnknown}
-	case outcome == ledger.LacksStep:
-		return counter{unplaced, lacksStep}
 	case isOutcome && (!outcome.IsUnchecked() || outcome.IsRefusal() || outcome == ledger.Held):
 		return counter{} // these count requests, and so depend on the arrivals
 	case isOutcome && (outcome == ledger.OutOfOrder || outcome == ledger.TooLate):

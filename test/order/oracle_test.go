@@ -42,8 +42,9 @@ func (a *account) check(t testing.TB, in *spexv1.Instance, steps []*spexv1.Step,
 	}
 	a.counts, a.unknownCounts, a.cases = counts{}, nil, nil
 	a.counts.addVerdict(a.id, i.got)
-	if in.GetOrderUnknown() {
-		a.counts.add(1, unplaced, orderUnknown)
+	a.counts.addSuspicions(in)
+	if in.GetOrderUnknown() && len(in.GetPossibleDeviations()) == 0 {
+		i.fail("its order is unknown, but it has no possible deviation")
 	}
 	switch {
 	case a.evidence == byCommits && a.heard < len(a.messages):

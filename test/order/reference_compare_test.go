@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/test/order/internal/reference"
 )
 
@@ -13,10 +15,12 @@ import (
 type comparison struct {
 	t testing.TB
 	*hearing
-	got   answer
-	plain reference.Faults
-	want  reference.Verdict
-	seen  coverage
+	got answer
+	// hidden has the faults that Spex may see in place of those of the plain reading, after a hole.
+	hidden reference.Faults
+	plain  reference.Faults
+	want   reference.Verdict
+	seen   coverage
 	// wrong has the disagreements.
 	wrong []string
 }
@@ -25,6 +29,7 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c := &comparison{t: t, plain: l.Faults(), want: l.Verdict(), seen: seen}
 	c.hearing = hear(t, l)
 	c.got = c.answer()
+	c.hidden = c.hiddenByHoles()
 	c.checkAccusations()
 	c.checkProvable()
 	c.checkNames()
@@ -33,7 +38,7 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	seen["steps"] += len(l.Steps)
 	seen["doubts"] += len(c.want.Doubts)
 	for _, name := range l.played {
-		seen["scene "+name]++
+		seen[name]++
 	}
 	return c
 }
@@ -50,7 +55,7 @@ func (c *comparison) String() string {
 // shrunk returns the comparison of a life without the steps on which the first disagreement does not depend.
 func (c *comparison) shrunk() *comparison {
 	first, best := c.wrong[0], c
-	for _, n := range []int{64, 16, 4, 3, 2, 1, 2, 1} {
+	for _, n := range []int{64, 16, 6, 3, 2, 1} {
 		for end := len(best.Steps) - 1; end > 0; end = min(end-max(n/2, 1), len(best.Steps)-1) {
 			l := *best.life
 			l.Steps = slices.Concat(l.Steps[:max(end-n, 1)], l.Steps[end:])
@@ -66,28 +71,62 @@ func (c *comparison) shrunk() *comparison {
 	return best
 }
 
-// checkAccusations demands that each accusation is a fault of the plain reading, and that no history does with fewer.
+// checkAccusations demands that each accusation is a fault of the plain reading, and that no history does without it. Of two faults that
+// no history avoids together, Spex may accuse either.
 func (c *comparison) checkAccusations() {
+	left := c.plain
+	for _, doubt := range c.want.Doubts {
+		left = left.Without(doubt.Without(c.got.accused...)...)
+	}
 	for _, f := range c.got.accused {
 		switch {
-		case !c.plain.Has(f) && c.isBehindHole(f):
-		case !c.plain.Has(f):
+		case c.want.Provable.Has(f):
+		case !c.plain.Has(f) && !c.hidden.Has(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case !c.want.Provable.Has(f) && c.Avoids(c.plain.Without(c.want.Doubts.Without(c.got.accused...)...), f):
+		case !c.plain.Has(f) && c.Avoids(c.got.accused, f), c.plain.Has(f) && c.withFewerClocks().Avoids(left, f):
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
 }
 
-// isBehindHole reports whether a fault has really happened, and only a hole hides it from the plain reading. That reading then has
-// another fault instead, and either step may be blamed.
-func (c *comparison) isBehindHole(f reference.Fault) bool {
-	whole := c.Life
-	whole.Steps = slices.Clone(c.Steps)
-	for i := range whole.Steps {
-		whole.Steps[i].Hole = false
+// withFewerClocks returns the life with a right clock for each step that several steps have overtaken within the tolerance. Spex tries
+// such a step where its time puts it, and behind all of these, but not between them.
+func (c *comparison) withFewerClocks() reference.Life {
+	l := c.Life
+	l.Steps = slices.Clone(l.Steps)
+	for i, late := range l.Steps {
+		overtaking := 0
+		for _, st := range l.Steps {
+			if st.Arrived < late.Arrived && late.Time < st.Time && st.Time <= late.Time+late.Tolerance {
+				overtaking++
+			}
+		}
+		if overtaking > 1 {
+			l.Steps[i].Tolerance = 0
+		}
 	}
-	return whole.Faults().Has(f) && !c.Avoids(c.got.accused, f)
+	return l
+}
+
+// hiddenByHoles returns the faults of the readings in which only the first holes have their true steps, and of the order that Spex shows.
+// Once a hole has excused a step, Spex reads on from the state that allows the step. It returns nothing if Spex has excused nothing.
+func (c *comparison) hiddenByHoles() (faults reference.Faults) {
+	if c.countHoles() == 0 || len(c.plain.Without(c.got.accused...)) == 0 {
+		return nil
+	}
+	steps := c.Plain()
+	for i := range steps {
+		if steps[i].Hole {
+			steps[i].Hole = false
+			faults = append(faults, reference.Read(c.Start, steps...)...)
+		}
+	}
+	var shown []reference.Step
+	for _, st := range c.got.steps[1:] {
+		shown = append(shown, c.step(eventOf(st)))
+	}
+	faults = append(faults, reference.Read(c.Start, shown...)...)
+	return slices.DeleteFunc(faults, func(f reference.Fault) bool { return slices.Contains(c.plain, f) || c.placeOf(f) == withoutHole })
 }
 
 // checkProvable demands that each provable fault is a deviation. After a hole, it may be a possible deviation.
@@ -109,7 +148,7 @@ func (c *comparison) checkProvable() {
 // placeOf returns the place of a fault. Spex lets a mark stand for any number of steps within the tolerance.
 func (c *comparison) placeOf(f reference.Fault) string {
 	at := c.step(f.Step).Time
-	precedes := func(st reference.Step) bool { return st.Hole && st.Time <= at+c.Tolerance }
+	precedes := func(st reference.Step) bool { return st.Hole && st.Time <= at+st.Tolerance }
 	switch {
 	case !slices.ContainsFunc(c.Steps, precedes):
 		return withoutHole
@@ -119,23 +158,43 @@ func (c *comparison) placeOf(f reference.Fault) string {
 	return afterHole
 }
 
-// isNamed reports whether the instance has a possible deviation for a fault, or has no room for its name.
-func (c *comparison) isNamed(f reference.Fault) bool {
-	titles := titlesOf(c.got.instance.GetPossibleDeviations())
-	return *nonames || slices.Contains(titles, f.Title()) || len(titles) >= 16
-}
+// The limits of the names of an instance, and of the steps of a name.
+const maxNames, maxNamedSteps = 16, 8
 
-// checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else.
-func (c *comparison) checkNames() {
-	for _, f := range c.want.Doubts.Without(c.got.accused...) {
-		if !c.isNamed(f) {
-			c.fail("%v is excused, but has no name", f)
+// isNamed reports whether the instance has a possible deviation for a fault, and whether its history shows that at the step. A deadline
+// is shown at the step that has opened it.
+func (c *comparison) isNamed(f reference.Fault) bool {
+	names := c.got.instance.GetPossibleDeviations()
+	for _, p := range names {
+		fits := func(o reference.Fault) bool { return o.Title() == titleOf(p) && reference.Faults{f}.Has(o) }
+		shows := func(st *spexv1.Step) bool {
+			isItsStep := eventOf(st) == f.Step || f.Kind == reference.Overdue || f.Kind == reference.Timeout
+			return isItsStep && slices.Contains(titlesOf(st.GetPossibleDeviations()), titleOf(p))
+		}
+		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (len(p.GetSeqs()) == maxNamedSteps || slices.ContainsFunc(c.got.steps, shows)) {
+			return true
 		}
 	}
-	excused := c.plain.Without(c.got.accused...)
-	for _, title := range titlesOf(c.got.instance.GetPossibleDeviations()) {
-		if !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == title }) && strings.TrimSpace(title) != "" {
-			c.fail("%q is named, but is no excused fault of the plain reading", title)
+	return len(names) >= maxNames
+}
+
+// checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else. The name is that of the first
+// fault, unless a hole could explain that fault too.
+func (c *comparison) checkNames() {
+	for _, doubt := range c.want.Doubts {
+		first := doubt[0]
+		if c.placeOf(first) == withoutHole {
+			doubt = doubt[:1]
+		}
+		if !c.got.accused.Has(first) && !slices.ContainsFunc(doubt, c.isNamed) {
+			c.fail("%v is excused, but has no name", first)
+		}
+	}
+	excused := slices.Concat(c.plain.Without(c.got.accused...), c.hidden)
+	for _, p := range c.got.instance.GetPossibleDeviations() {
+		hasNoRoom := p.GetKind() == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED && len(c.got.instance.GetPossibleDeviations()) >= maxNames
+		if !hasNoRoom && !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == titleOf(p) }) {
+			c.fail("%q is named, but is no excused fault of the plain reading", titleOf(p))
 		}
 	}
 }
@@ -148,8 +207,9 @@ func (c *comparison) checkCounts() {
 	}
 	want := counts{}
 	want.addVerdict(lifeID, remarks)
+	want.addSuspicions(c.got.instance)
 	got, _ := c.machines.counts(c.specification.Name)
-	if wrong := got.differences(want, []string{listed, booked, reported}); len(wrong) > 0 {
+	if wrong := got.differences(want, []string{listed, booked, reported, suspected}); len(wrong) > 0 {
 		c.fail("the counts are wrong:\n%s", strings.Join(wrong, "\n"))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/spec"
 	"github.com/spexio/spex/test/order/internal/reference"
 )
 
@@ -14,10 +15,16 @@ import (
 
 // A setting is a kind of life.
 type setting struct {
-	name           string
-	specifications []reference.Specification
-	// scenes has what may happen between the ordinary steps.
-	scenes []scene
+	name string
+	// only is nil if the setting is for all specifications.
+	only *reference.Specification
+	// lives is how many of each specification the short form plays, and steps about how long they are.
+	lives, steps int
+	// scenes has what may happen between the ordinary steps, of which there are about as many as scenesApart.
+	scenes      []scene
+	scenesApart int
+	// delayed says that one in so many steps is delayed by seconds, if not one in five.
+	delayed int
 	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
 	tables, onlyTables bool
 	versions, exact    bool
@@ -35,11 +42,6 @@ const (
 	childrenTable  = "children"
 )
 
-// A sender delivers its steps in their order.
-type sender struct {
-	delay, last time.Duration
-}
-
 // A life is an instance of a simulated system, and what Spex hears of it.
 type life struct {
 	reference.Life
@@ -47,7 +49,8 @@ type life struct {
 	dice          dice
 	specification reference.Specification
 	actions       []string
-	senders       map[string]*sender
+	// lastArrival has that of each process, whose steps arrive in their order.
+	lastArrival map[string]time.Duration
 	// refusals has the first attempts of the steps that were refused and sent again.
 	refusals []reference.Step
 	// seed decides what happens to the machines.
@@ -63,23 +66,19 @@ type life struct {
 	balance, version int
 }
 
-// scenesApart is the least number of ordinary steps between two scenes.
-const scenesApart = 10
-
-// drawLife makes a life of about so many steps.
-func drawLife(d dice, s setting, specification reference.Specification, steps int) *life {
+func drawLife(d dice, s setting, specification reference.Specification) *life {
 	l := &life{
-		Life:    reference.Life{Start: specification.Start, Tolerance: time.Second, ExactTimes: s.exact},
+		Life:    reference.Life{Start: specification.Start, ExactTimes: s.exact},
 		setting: s, dice: d, specification: specification, actions: specification.Actions,
-		senders: map[string]*sender{}, played: map[int]string{}, seed: d.Uint64(),
+		lastArrival: map[string]time.Duration{}, played: map[int]string{}, seed: d.Uint64(),
 		now: time.Second, instance: specification.Start, balance: 1000,
 	}
 	l.begin()
-	rolloutAt := d.between(0, steps/2)
-	for len(l.Steps) < steps || l.countHoles() < s.holes {
-		for range d.between(scenesApart, scenesApart+steps/10) {
+	rolloutAt := d.between(0, s.steps/2)
+	for len(l.Steps) < s.steps || l.countHoles() < s.holes {
+		for range d.between(s.scenesApart*3/4, s.scenesApart*5/4) {
 			l.ordinaryStep()
-			if l.countHoles() < s.holes && d.oneIn(4) {
+			if l.countHoles() < s.holes && d.oneIn(3) {
 				l.Steps[len(l.Steps)-1].Hole = true
 			}
 		}
@@ -88,6 +87,9 @@ func drawLife(d dice, s setting, specification reference.Specification, steps in
 			l.actions = slices.Concat(l.actions, specification.NewActions)
 		}
 		l.play(pick(d, s.scenes...))
+	}
+	for range d.IntN(5) {
+		l.ordinaryStep()
 	}
 	l.pause(pick(d, time.Minute, time.Minute, longSilence), reference.Look)
 	return l
@@ -184,14 +186,8 @@ func (l *life) find(n int, wanted func(...reference.Step) bool) []reference.Step
 }
 
 // faultsOf returns the faults that some steps would have if they came next.
-func (l *life) faultsOf(steps ...reference.Step) (all reference.Faults) {
-	in := l.instance
-	for _, st := range steps {
-		var faults reference.Faults
-		in, faults = in.Take(st)
-		all = append(all, faults...)
-	}
-	return all
+func (l *life) faultsOf(steps ...reference.Step) reference.Faults {
+	return reference.Read(l.instance, steps...)
 }
 
 func (l *life) isCorrect(steps ...reference.Step) bool { return len(l.faultsOf(steps...)) == 0 }
@@ -224,13 +220,12 @@ func hasBalance(st reference.Step) bool {
 // tell adds steps to the evidence, and returns them there. It gives them their numbers, versions and arrivals.
 func (l *life) tell(steps ...reference.Step) []reference.Step {
 	for _, st := range steps {
-		st.Number, st.Committed = len(l.Steps)+1, isTable(st.Process)
+		st.Number, st.Committed, st.Tolerance = len(l.Steps)+1, isTable(st.Process), spec.DefaultClockTolerance
 		if l.versions {
 			l.version++
 			st.Version = l.version
 		}
-		s := l.senderOf(st.Process)
-		l.arrive(&st, max(l.now, st.Time)+l.dice.upTo(s.delay))
+		l.arrive(&st, max(l.now, st.Time)+l.delay())
 		l.Steps = append(l.Steps, st)
 	}
 	return l.Steps[len(l.Steps)-len(steps):]
@@ -238,20 +233,18 @@ func (l *life) tell(steps ...reference.Step) []reference.Step {
 
 // arrive lets a step arrive at a time, or else right after the previous step of its sender. No two steps arrive at once.
 func (l *life) arrive(st *reference.Step, at time.Duration) {
-	s := l.senderOf(st.Process)
-	st.Arrived = max(at, s.last).Truncate(time.Microsecond) + time.Microsecond + time.Duration(st.Number%1000)
-	s.last = st.Arrived
+	st.Arrived = max(at, l.lastArrival[st.Process]).Truncate(time.Microsecond) + time.Microsecond + time.Duration(st.Number%1000)
+	l.lastArrival[st.Process] = st.Arrived
 }
 
-func (l *life) senderOf(process string) *sender {
-	if l.senders[process] == nil {
-		delay := pick(l.dice, 10*time.Millisecond, 10*time.Millisecond, 500*time.Millisecond, 3*time.Second)
-		if l.overlapping && len(l.senders) > 0 {
-			delay = 15 * time.Second
-		}
-		l.senders[process] = &sender{delay: delay}
+func (l *life) delay() time.Duration {
+	switch {
+	case l.overlapping:
+		return l.dice.upTo(15 * time.Second)
+	case l.dice.oneIn(cmp.Or(l.delayed, 5)):
+		return l.dice.upTo(pick(l.dice, time.Second, 6*time.Second))
 	}
-	return l.senders[process]
+	return l.dice.upTo(20 * time.Millisecond)
 }
 
 // pause lets time pass, and ends with a look at the clock or with a rollout.

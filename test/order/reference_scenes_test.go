@@ -17,7 +17,7 @@ type scene struct {
 
 // play takes ordinary steps until a scene can happen. It gives up on a scene that does not fit the specification.
 func (l *life) play(s scene) {
-	for range 20 {
+	for range 30 {
 		first := len(l.Steps) + 1
 		if s.play(l) {
 			l.played[first] = s.name

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"slices"
 	"testing"
 
@@ -15,7 +14,7 @@ import (
 
 var playsWaiting = flag.Bool("order.waiting", false, "also play the settings that the reference does not demand yet")
 
-var nonames = flag.Bool("nonames", false, "")
+var shrinks = flag.Bool("order.shrink", false, "leave out the steps of a failed life that do not matter")
 
 var allSpecifications = []reference.Specification{reference.Rental, reference.Wallet, reference.Card, reference.Show}
 
@@ -23,24 +22,27 @@ var (
 	scenesOfServices = []scene{
 		mistake, silence, stall, race, race, raceAtTheLimit, raceInOneProcess, raceInOneSecond, raceInOneMilli, raceWithCause, slowClock, clash, burst, sentAgain,
 	}
-	scenesOfTables = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
-	scenesOfHoles  = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
+	scenesOfVersions = []scene{mistake, silence, race, raceWithOneRead, lateTimes, clash, sentAgain}
+	scenesOfTables   = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
+	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
 )
 
 var settings = []setting{
-	{name: "services", specifications: allSpecifications, scenes: scenesOfServices},
-	{name: "trades", specifications: []reference.Specification{reference.Card}, scenes: []scene{trade}},
-	{name: "exact", specifications: allSpecifications, scenes: scenesOfServices, exact: true},
-	{name: "versions", specifications: allSpecifications, scenes: []scene{mistake, silence, race, raceWithOneRead, lateTimes, clash, sentAgain}, versions: true},
-	{name: "tables", specifications: allSpecifications, scenes: []scene{mistake, silence, race, race, clash}, tables: true, onlyTables: true},
-	{name: "beside", specifications: allSpecifications, scenes: scenesOfTables, tables: true},
-	{name: "exact-beside", specifications: allSpecifications, scenes: scenesOfTables, tables: true, exact: true},
-	{name: "rollout", specifications: []reference.Specification{reference.Rental}, scenes: []scene{mistake, mistake, silence, race, clash, hole}, rollout: true},
-	{name: "holes", specifications: allSpecifications, scenes: scenesOfHoles},
-	{name: "only-holes", specifications: []reference.Specification{reference.Card}, scenes: []scene{hole}},
-	{name: "many-holes", specifications: allSpecifications, scenes: scenesOfHoles, holes: 36},
-	{name: "busy", specifications: allSpecifications, scenes: []scene{mistake, clash}, busy: true},
-	{name: "overlapping", specifications: allSpecifications, scenes: []scene{mistake, silence, race}, overlapping: true},
+	{name: "services", lives: 3, steps: 25, scenesApart: 8, scenes: scenesOfServices},
+	{name: "long", lives: 1, steps: 200, scenesApart: 70, scenes: scenesOfServices, delayed: 40},
+	{name: "trades", lives: 2, steps: 10, scenesApart: 8, scenes: []scene{trade}, only: &reference.Card},
+	{name: "exact", lives: 2, steps: 25, scenesApart: 8, scenes: scenesOfServices, exact: true},
+	{name: "versions", lives: 1, steps: 25, scenesApart: 8, scenes: scenesOfVersions, versions: true},
+	{name: "tables", lives: 1, steps: 25, scenesApart: 8, scenes: scenesOfTables, tables: true, onlyTables: true},
+	{name: "beside", lives: 1, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true},
+	{name: "exact-beside", lives: 1, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, exact: true},
+	{name: "rollout", lives: 2, steps: 40, scenesApart: 8, scenes: scenesOfHoles, rollout: true, only: &reference.Rental},
+	{name: "holes", lives: 3, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
+	{name: "sums", lives: 6, steps: 5, scenesApart: 4, scenes: []scene{hole}, only: &reference.Card},
+	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
+	{name: "many-holes", lives: 1, steps: 150, scenesApart: 25, scenes: scenesOfHoles, delayed: 100, holes: 36},
+	{name: "busy", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true},
+	{name: "overlapping", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
 
 // The places of a provable fault.
@@ -53,44 +55,73 @@ const (
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
 var floors = map[string]int{withoutHole: 100, afterHole: 50, afterManyHoles: 0}
 
-// waiting has what the definition demands, and this test does not demand yet.
-var waiting = []struct{ waitsFor, meanwhile string }{
-	{"a search that is cheap in a busy instance, and accuses nobody when it gives up", "busy is off"},
-	{"late steps that take their place although they overlap without an end", "overlapping is off"},
-	{"rules that see again after a hole, once newer steps have told what they read", "the floor after a hole is low"},
-	{"a 33rd mark that withdraws no proved finding", "lives with over 32 holes have no floor"},
-	{"marks for skipped records, adoptions, restores with a loss, and recoveries", "all holes are dropped steps"},
-	{"rollouts that end cleanly", "no rollout ends"},
+// waiting has what the definition demands, and this test does not demand yet. A setting that waits is played only with -order.waiting.
+var waiting = []struct{ waitsFor, setting, meanwhile string }{
+	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy", meanwhile: "a burst has up to 4 steps"},
+	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see withFewerClocks"},
+	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
+	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
+	{waitsFor: "a mark that excuses no more than its one step could", meanwhile: "see hiddenByHoles"},
+	{waitsFor: "a 33rd mark that withdraws no proved finding", meanwhile: "the floor with over 32 holes is lower still"},
+	{waitsFor: "marks for skipped records, adoptions, restores with a loss, and recoveries", meanwhile: "each hole is a dropped step"},
+	{waitsFor: "rollouts that end cleanly", meanwhile: "no rollout ends"},
 }
 
 func isOff(s setting) bool {
-	off := func(w struct{ waitsFor, meanwhile string }) bool { return w.meanwhile == s.name+" is off" }
-	return slices.ContainsFunc(waiting, off) && !*playsWaiting
+	for _, w := range waiting {
+		if w.setting == s.name {
+			return !*playsWaiting
+		}
+	}
+	return false
 }
 
 // Shards accuse nobody whom a history clears, find each fault that no history avoids, and name what they leave in doubt.
 func TestVerdictsFollowTheDefinition(t *testing.T) {
-	seen := coverage{}
+	seen, all, played := coverage{}, 0, 0
 	for _, s := range slices.DeleteFunc(slices.Clone(settings), isOff) {
-		for _, specification := range s.specifications {
+		for _, specification := range allSpecifications {
+			if s.only != nil && s.only.Name != specification.Name {
+				continue
+			}
 			name := s.name + "/" + specification.Name
-			for n := range seeds(long.Pick(2, 30)) {
+			for n := range seeds(long.Pick(1, 10) * s.lives) {
+				all++
 				t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
-					d := newDice(n<<32 | uint64(crc32.ChecksumIEEE([]byte(name))))
-					steps := d.between(15, 40)
-					if false {
-						steps = d.between(200, 400)
+					played++
+					l := drawLife(newDice(n<<32|uint64(crc32.ChecksumIEEE([]byte(name)))), s, specification)
+					c := compare(t, l, seen)
+					if len(c.wrong) > 0 && *shrinks {
+						c = c.shrunk()
 					}
-					l := drawLife(d, s, specification, steps)
-					if c := compare(t, l, seen); len(c.wrong) > 0 {
-						t.Error(c.shrunk())
+					if len(c.wrong) > 0 {
+						t.Error(c)
 					}
 				})
 			}
 		}
 	}
-	for _, what := range slices.Sorted(maps.Keys(seen)) {
-		t.Log(seen[what], what)
+	t.Log(seen)
+	if played == all && *seedCount == 0 {
+		checkShares(t, seen)
 	}
-	_ = seed.First
+}
+
+// checkShares checks the floors. The default seed must also meet each scene.
+func checkShares(t *testing.T, seen coverage) {
+	for place, floor := range floors {
+		found, provable := seen["found "+place], seen["provable "+place]
+		t.Logf("%d of %d provable faults %s are deviations", found, provable, place)
+		// Other seeds have too few faults in the short form.
+		if 100*found < floor*provable && (seed.IsDefault() || long.Pick(false, true)) || provable == 0 && seed.IsDefault() {
+			t.Errorf("less than %d %% of the provable faults %s are deviations", floor, place)
+		}
+	}
+	for _, s := range slices.DeleteFunc(slices.Clone(settings), isOff) {
+		for _, one := range s.scenes {
+			if seed.IsDefault() && seen[one.name] == 0 {
+				t.Errorf("no life has had %s", one.name)
+			}
+		}
+	}
 }

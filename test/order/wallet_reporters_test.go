@@ -43,8 +43,9 @@ const (
 	lostInRestore = "lost in a restore"
 )
 
+// troublesOf leaves the late, dropped and repeated steps of a service to the reference.
 var troublesOf = map[teller][]string{
-	byService: {late, behindUntimed, dropped, resent, lacksField, lostInRestore},
+	byService: {behindUntimed, lacksField, lostInRestore},
 	byLearner: {late, dropped, resent, lacksField, lostInRestore},
 	bySource:  {late, lacksField, adopted, gap},
 	byBoth:    {late, dropped, resent},

@@ -42,6 +42,9 @@ func (all Faults) Without(some ...Fault) Faults {
 	return slices.DeleteFunc(slices.Clone(all), Faults(some).Has)
 }
 
+// from returns the set with one of its faults first.
+func (all Faults) from(first Fault) Faults { return append(Faults{first}, all.Without(first)...) }
+
 // An Instance is what a specification remembers of the steps so far. It is a comparable value.
 type Instance interface {
 	// Take returns the instance after a step, and the faults of that step.

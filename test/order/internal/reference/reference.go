@@ -32,6 +32,8 @@ type Step struct {
 	Key, Amount, Balance int
 
 	Time, Arrived time.Duration
+	// Tolerance is how far its clock may be behind.
+	Tolerance time.Duration
 	// Process is who has told of the step. Each table is a process.
 	Process string
 	// Committed is set if Time is that of a commit. There is one database.
@@ -47,8 +49,7 @@ type Life struct {
 	// Start is the instance after its beginning.
 	Start Instance
 	Steps []Step
-	// Tolerance and ExactTimes are clock_tolerance and event_times of the specification.
-	Tolerance  time.Duration
+	// ExactTimes is set if programs take their times while they hold the row.
 	ExactTimes bool
 }
 
@@ -74,7 +75,7 @@ func (l Life) proves(a, b Step) bool {
 		return true
 	case b.Cause == a.Number, versionsDiffer(a, b), a.Committed && b.Committed:
 		return true
-	case b.Arrived < a.Arrived && apart <= l.Tolerance: // a clock may be wrong
+	case b.Arrived < a.Arrived && apart <= a.Tolerance: // a clock may be wrong
 		return false
 	case a.Process == b.Process:
 		return true
@@ -89,9 +90,11 @@ func (l Life) proves(a, b Step) bool {
 }
 
 // Faults returns those of the plain reading, in its order.
-func (l Life) Faults() (all Faults) {
-	in := l.Start
-	for _, st := range l.Plain() {
+func (l Life) Faults() Faults { return Read(l.Start, l.Plain()...) }
+
+// Read returns the faults of some steps, in their order and with the holes empty.
+func Read(in Instance, steps ...Step) (all Faults) {
+	for _, st := range steps {
 		if !st.Hole {
 			var faults Faults
 			in, faults = in.Take(st)
@@ -175,8 +178,8 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 type Verdict struct {
 	// Provable has the faults that no history avoids.
 	Provable Faults
-	// Doubts has the first fault of each race or hole. It lacks the faults that only follow from these.
-	Doubts Faults
+	// Doubts has the faults of each race or hole: the first one, and then those that only follow from it.
+	Doubts []Faults
 }
 
 // Verdict judges a life.
@@ -188,7 +191,7 @@ func (l Life) Verdict() (v Verdict) {
 			continue
 		}
 		if fewer, avoided := l.History(left.Without(f)); avoided {
-			v.Doubts, left = append(v.Doubts, f), fewer
+			v.Doubts, left = append(v.Doubts, left.Without(fewer...).from(f)), fewer
 		} else if len(left) == len(plain) || !l.Avoids(plain, f) {
 			v.Provable = append(v.Provable, f)
 		}

@@ -164,7 +164,7 @@ transitions:
   - {action: book, in: [active, blocked]}
 rules:
   - {name: covered, action: spend, require: sum.spend.amount + data.amount <= sum.load.amount}
-  - {name: ceiling, action: load, require: sum.load.amount + data.amount - sum.spend.amount <= 12}
+  - {name: ceiling, action: load, require: sum.load.amount + data.amount - sum.spend.amount <= 9}
   - {name: credit, action: book, when: data.key == "0", require: 'sum(book, data.key == "0" ? data.amount : -data.amount) + data.amount <= 10'}
 `,
 	Actions: []string{"load", "spend", "book", "book", "block"},
@@ -189,7 +189,7 @@ func (k card) Take(st Step) (Instance, Faults) {
 		k.state = c.move(k.state, "active", "active", "blocked")
 		k.left += st.Amount
 		k.mayBeMore = k.mayBeMore || st.Hole
-		c.require("ceiling", k.left <= 12 || k.mayBeLess)
+		c.require("ceiling", k.left <= 9 || k.mayBeLess)
 	case "spend":
 		c.move(k.state, "", "active")
 		k.left -= st.Amount
