@@ -74,16 +74,17 @@ func (c *comparison) shrunk() *comparison {
 // checkAccusations demands that each accusation is a fault of the plain reading, and that no history does without it. Of two faults that
 // no history avoids together, Spex may accuse either.
 func (c *comparison) checkAccusations() {
-	left := c.plain
-	for _, doubt := range c.want.Doubts {
-		left = left.Without(doubt.Without(c.got.accused...)...)
-	}
+	left := slices.Concat(c.got.accused, c.want.Provable)
 	for _, f := range c.got.accused {
+		others := left.Without(f)
+		if c.tangled {
+			others = nil
+		}
 		switch {
 		case c.want.Provable.Has(f):
 		case !c.plain.Has(f) && !c.hidden.Has(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case !c.plain.Has(f) && c.Avoids(c.got.accused, f), c.plain.Has(f) && c.withFewerClocks().Avoids(left, f):
+		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.withFewerClocks().Allows(others):
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
@@ -131,6 +132,9 @@ func (c *comparison) hiddenByHoles() (faults reference.Faults) {
 
 // checkProvable demands that each provable fault is a deviation. After a hole, it may be a possible deviation.
 func (c *comparison) checkProvable() {
+	if c.countHoles() == 0 && !c.Allows(c.got.accused) {
+		c.fail("each history has a fault that is no deviation")
+	}
 	for _, f := range c.want.Provable {
 		place := c.placeOf(f)
 		c.seen["provable "+place]++
@@ -181,6 +185,12 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 // checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else. The name is that of the first
 // fault, unless a hole could explain that fault too.
 func (c *comparison) checkNames() {
+	if excused := c.plain.Without(c.got.accused...); c.tangled && len(excused) > 0 {
+		if !slices.ContainsFunc(excused, c.isNamed) {
+			c.fail("none of %v has a name", excused)
+		}
+		return
+	}
 	for _, doubt := range c.want.Doubts {
 		first := doubt[0]
 		if c.placeOf(first) == withoutHole {

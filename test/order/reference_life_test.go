@@ -18,7 +18,7 @@ type setting struct {
 	name string
 	// only is nil if the setting is for all specifications.
 	only *reference.Specification
-	// lives is how many of each specification the short form plays, and steps about how long they are.
+	// lives is how many the short form plays, and steps about how long they are.
 	lives, steps int
 	// scenes has what may happen between the ordinary steps, of which there are about as many as scenesApart.
 	scenes      []scene
@@ -31,6 +31,9 @@ type setting struct {
 	rollout            bool
 	// holes is how many steps go missing at least.
 	holes int
+	// tangled is set if the one scene of a life has many races, which share their steps. One right name is enough then, and
+	// an instance that no history clears may be accused of any fault of its plain reading.
+	tangled bool
 	// busy lets all steps be close to others. overlapping lets one sender always be behind.
 	busy, overlapping bool
 }

@@ -1,7 +1,9 @@
 package order
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -148,25 +150,38 @@ var (
 	trade            = pairScene("a swap with another fault", fewerButOthers, twoProcesses)
 )
 
-// In a burst, correct steps are told in any order, with the same whole second or with close times.
-var burst = scene{"a burst", func(l *life) bool {
-	steps := l.find(l.dice.between(3, 4), l.isCorrect)
-	if steps == nil {
-		return false
+// burstScene returns a scene of up to 7 steps, of which one may be a mistake. stamp gives them other times and processes.
+func burstScene(name string, stamp func(d dice, steps []reference.Step, from time.Duration)) scene {
+	return scene{name, func(l *life) bool {
+		var steps []reference.Step
+		n := l.dice.between(2, 7)
+		wrong := l.dice.IntN(3 * n)
+		for i := range n {
+			next := l.find(1, func(one ...reference.Step) bool { return l.isCorrect(one...) != (i == wrong) })
+			l.happen(next...)
+			steps = append(steps, next...)
+		}
+		stamp(l.dice, steps, l.nextTime())
+		slices.SortStableFunc(steps, func(a, b reference.Step) int { return cmp.Compare(a.Time, b.Time) })
+		l.now = steps[len(steps)-1].Time + time.Second
+		l.tell(steps...)
+		return true
+	}}
+}
+
+var burst = burstScene("three processes in one second", func(d dice, steps []reference.Step, from time.Duration) {
+	d.Shuffle(len(steps), reflect.Swapper(steps))
+	for i := range steps {
+		steps[i].Time, steps[i].Process = from.Truncate(time.Second)+time.Second, fmt.Sprint("service", d.IntN(3))
 	}
-	at, apart := steps[0].Time, l.dice.upTo(20*time.Millisecond)
-	if l.dice.oneIn(2) {
-		at, apart = at.Truncate(time.Second)+time.Second, 0
+})
+
+var handovers = burstScene("times that are taken up to 80 ms late", func(d dice, steps []reference.Step, happened time.Duration) {
+	for i := range steps {
+		happened += pick(d, 10*time.Millisecond, 50*time.Millisecond, 400*time.Millisecond)
+		steps[i].Time, steps[i].Process = happened+d.upTo(80*time.Millisecond), fmt.Sprint("service", i)
 	}
-	for i, place := range l.dice.Perm(len(steps)) {
-		steps[i].Time, steps[i].Process = at+time.Duration(place)*apart, fmt.Sprint("service", pick(l.dice, i, i, i, 0))
-	}
-	l.happen(steps...)
-	l.now += time.Second
-	slices.SortStableFunc(steps, func(a, b reference.Step) int { return int(a.Time - b.Time) })
-	l.tell(steps...)
-	return true
-}}
+})
 
 // holeScene returns a scene in which a step goes missing, without which the next step or a silence is a fault. lose gets that step.
 func holeScene(name string, lose func(*life, *reference.Step)) scene {

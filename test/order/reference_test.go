@@ -1,6 +1,7 @@
 package order
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"hash/crc32"
@@ -20,7 +21,7 @@ var allSpecifications = []reference.Specification{reference.Rental, reference.Wa
 
 var (
 	scenesOfServices = []scene{
-		mistake, silence, stall, race, race, raceAtTheLimit, raceInOneProcess, raceInOneSecond, raceInOneMilli, raceWithCause, slowClock, clash, burst, sentAgain,
+		mistake, silence, stall, race, race, raceAtTheLimit, raceInOneProcess, raceInOneSecond, raceInOneMilli, raceWithCause, slowClock, clash, sentAgain,
 	}
 	scenesOfVersions = []scene{mistake, silence, race, raceWithOneRead, lateTimes, clash, sentAgain}
 	scenesOfTables   = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
@@ -28,19 +29,21 @@ var (
 )
 
 var settings = []setting{
-	{name: "services", lives: 3, steps: 25, scenesApart: 8, scenes: scenesOfServices},
+	{name: "services", lives: 12, steps: 25, scenesApart: 8, scenes: scenesOfServices},
 	{name: "long", lives: 1, steps: 200, scenesApart: 70, scenes: scenesOfServices, delayed: 40},
-	{name: "trades", lives: 2, steps: 10, scenesApart: 8, scenes: []scene{trade}, only: &reference.Card},
-	{name: "exact", lives: 2, steps: 25, scenesApart: 8, scenes: scenesOfServices, exact: true},
-	{name: "versions", lives: 1, steps: 25, scenesApart: 8, scenes: scenesOfVersions, versions: true},
-	{name: "tables", lives: 1, steps: 25, scenesApart: 8, scenes: scenesOfTables, tables: true, onlyTables: true},
-	{name: "beside", lives: 1, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true},
-	{name: "exact-beside", lives: 1, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, exact: true},
+	{name: "bursts", lives: 40, steps: 2, scenesApart: 1, scenes: []scene{burst, handovers}, tangled: true, only: &reference.Loan},
+	{name: "hard-bursts", lives: 60, steps: 2, scenesApart: 1, scenes: []scene{burst, handovers}, tangled: true},
+	{name: "trades", lives: 3, steps: 10, scenesApart: 8, scenes: []scene{trade}, only: &reference.Card},
+	{name: "exact", lives: 8, steps: 25, scenesApart: 8, scenes: scenesOfServices, exact: true},
+	{name: "versions", lives: 4, steps: 25, scenesApart: 8, scenes: scenesOfVersions, versions: true},
+	{name: "tables", lives: 4, steps: 25, scenesApart: 8, scenes: scenesOfTables, tables: true, onlyTables: true},
+	{name: "beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true},
+	{name: "exact-beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, exact: true},
 	{name: "rollout", lives: 2, steps: 40, scenesApart: 8, scenes: scenesOfHoles, rollout: true, only: &reference.Rental},
-	{name: "holes", lives: 3, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
+	{name: "holes", lives: 12, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
 	{name: "sums", lives: 6, steps: 5, scenesApart: 4, scenes: []scene{hole}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
-	{name: "many-holes", lives: 1, steps: 150, scenesApart: 25, scenes: scenesOfHoles, delayed: 100, holes: 36},
+	{name: "many-holes", lives: 2, steps: 150, scenesApart: 25, scenes: scenesOfHoles, delayed: 100, holes: 36},
 	{name: "busy", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true},
 	{name: "overlapping", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
@@ -57,7 +60,8 @@ var floors = map[string]int{withoutHole: 100, afterHole: 50, afterManyHoles: 0}
 
 // waiting has what the definition demands, and this test does not demand yet. A setting that waits is played only with -order.waiting.
 var waiting = []struct{ waitsFor, setting, meanwhile string }{
-	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy", meanwhile: "a burst has up to 4 steps"},
+	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy"},
+	{waitsFor: "a search that finds the correct order of several close steps for any rule", setting: "hard-bursts", meanwhile: "bursts have simple rules"},
 	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see withFewerClocks"},
 	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
 	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
@@ -76,29 +80,29 @@ func isOff(s setting) bool {
 	return false
 }
 
+// lifeOf returns the life of a seed. The specifications take turns.
+func (s setting) lifeOf(seed uint64) *life {
+	own := uint64(crc32.ChecksumIEEE([]byte(s.name)))
+	specification := cmp.Or(s.only, &allSpecifications[(seed+own)%uint64(len(allSpecifications))])
+	return drawLife(newDice(seed<<32|own), s, *specification)
+}
+
 // Shards accuse nobody whom a history clears, find each fault that no history avoids, and name what they leave in doubt.
 func TestVerdictsFollowTheDefinition(t *testing.T) {
 	seen, all, played := coverage{}, 0, 0
 	for _, s := range slices.DeleteFunc(slices.Clone(settings), isOff) {
-		for _, specification := range allSpecifications {
-			if s.only != nil && s.only.Name != specification.Name {
-				continue
-			}
-			name := s.name + "/" + specification.Name
-			for n := range seeds(long.Pick(1, 10) * s.lives) {
-				all++
-				t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
-					played++
-					l := drawLife(newDice(n<<32|uint64(crc32.ChecksumIEEE([]byte(name)))), s, specification)
-					c := compare(t, l, seen)
-					if len(c.wrong) > 0 && *shrinks {
-						c = c.shrunk()
-					}
-					if len(c.wrong) > 0 {
-						t.Error(c)
-					}
-				})
-			}
+		for n := range seeds(long.Pick(1, 12) * s.lives) {
+			all++
+			t.Run(fmt.Sprint(s.name, "/", n), func(t *testing.T) {
+				played++
+				c := compare(t, s.lifeOf(n), seen)
+				if len(c.wrong) > 0 && *shrinks {
+					c = c.shrunk()
+				}
+				if len(c.wrong) > 0 {
+					t.Error(c)
+				}
+			})
 		}
 	}
 	t.Log(seen)

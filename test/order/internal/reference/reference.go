@@ -192,15 +192,15 @@ func (l Life) Verdict() (v Verdict) {
 		}
 		if fewer, avoided := l.History(left.Without(f)); avoided {
 			v.Doubts, left = append(v.Doubts, left.Without(fewer...).from(f)), fewer
-		} else if len(left) == len(plain) || !l.Avoids(plain, f) {
+		} else if len(left) == len(plain) || !l.Allows(plain.Without(f)) {
 			v.Provable = append(v.Provable, f)
 		}
 	}
 	return v
 }
 
-// Avoids reports whether a history lacks one of some faults, and adds none.
-func (l Life) Avoids(all Faults, f Fault) bool {
-	_, found := l.History(all.Without(f))
+// Allows reports whether there is a history with no faults but these.
+func (l Life) Allows(faults Faults) bool {
+	_, found := l.History(faults)
 	return found
 }

@@ -159,6 +159,7 @@ var Card = Specification{
 transitions:
   - [new, open, active]
   - [active, block, blocked]
+  - [blocked, unblock, active]
   - [[active, blocked], load, active]
   - {action: spend, in: [active]}
   - {action: book, in: [active, blocked]}
@@ -167,7 +168,7 @@ rules:
   - {name: ceiling, action: load, require: sum.load.amount + data.amount - sum.spend.amount <= 9}
   - {name: credit, action: book, when: data.key == "0", require: 'sum(book, data.key == "0" ? data.amount : -data.amount) + data.amount <= 10'}
 `,
-	Actions: []string{"load", "spend", "book", "book", "block"},
+	Actions: []string{"load", "spend", "book", "book", "block", "unblock"},
 	Start:   card{state: "new"},
 }
 
@@ -185,6 +186,8 @@ func (k card) Take(st Step) (Instance, Faults) {
 		k.state = c.move(k.state, "active", "new")
 	case "block":
 		k.state = c.move(k.state, "blocked", "active")
+	case "unblock":
+		k.state = c.move(k.state, "active", "blocked")
 	case "load":
 		k.state = c.move(k.state, "active", "active", "blocked")
 		k.left += st.Amount
@@ -259,4 +262,55 @@ func (s show) Take(st Step) (Instance, Faults) {
 		s.released[st.Key] = 0
 	}
 	return s, c.faults
+}
+
+// Loan has little besides its transitions.
+var Loan = Specification{
+	Name: "loan",
+	Text: `
+transitions:
+  - [new, open, idle]
+  - [idle, lend, lent]
+  - [lent, return, idle]
+  - {action: [charge, credit, insure], in: [idle, lent]}
+rules:
+  - {name: covered, action: credit, require: count.credit < count.charge}
+  - {name: once, action: insure, require: count.insure == 0}
+  - {name: back, action: lend, expect: return, within: 90m}
+`,
+	Actions: []string{"lend", "return", "charge", "credit", "insure"},
+	Start:   loan{state: "new"},
+}
+
+type loan struct {
+	state   string
+	charges int
+	insured bool
+	back    time.Duration
+}
+
+func (l loan) Take(st Step) (Instance, Faults) {
+	c := check{Step: st}
+	c.expire(&l.back, Overdue, "back", 0)
+	switch st.Action {
+	case "open":
+		l.state = c.move(l.state, "idle", "new")
+	case "lend":
+		l.state = c.move(l.state, "lent", "idle")
+		c.open(&l.back, 90*time.Minute)
+	case "return":
+		l.state, l.back = c.move(l.state, "idle", "lent"), 0
+	case "charge":
+		c.move(l.state, "", "idle", "lent")
+		l.charges++
+	case "credit":
+		c.move(l.state, "", "idle", "lent")
+		c.require("covered", l.charges > 0)
+		l.charges--
+	case "insure":
+		c.move(l.state, "", "idle", "lent")
+		c.require("once", !l.insured)
+		l.insured = true
+	}
+	return l, c.faults
 }
