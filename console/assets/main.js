@@ -5,7 +5,8 @@ import { addressQuery, api, settings } from './api.js';
 import { clock } from './format.js';
 import { keyList, listenToKeys } from './keys.js';
 import { Live } from './live.js';
-import { linkTo, stateOf, titleOf, unsettled } from './deviations.js';
+import { isPossible, linkTo, stateOf, titleOf, unsettled } from './deviations.js';
+import { possibleMark, possibleTitle } from './doubts.js';
 import { showNamespaces } from './namespaces.js';
 import { instanceLink, link, sentence } from './parts.js';
 import { ruleMark } from './rules.js';
@@ -202,7 +203,8 @@ setInterval(() => { if (!document.hidden && live.wanted && Date.now() - loadedAt
 const noticed = new Set(), opened = Date.now();
 let closing = 0, asking = 0, askedAt = 0, announced = '';
 
-// notice points to a deviation that is new or back, unless the page shows it. A flood of reports must not become one of requests.
+// notice points to a deviation that is new or back, or else to a possible deviation that has just happened, unless the page shows it.
+// A flood of reports must not become one of requests.
 async function notice() {
   asking = 0;
   const { page, params } = where(), namespace = settings.namespace;
@@ -214,9 +216,17 @@ async function notice() {
   if (noticed.size >= 1000) noticed.clear();
   for (const d of fresh) noticed.add(keyOf(d));
   const news = fresh.find(d => d.id !== data?.d?.id);
-  if (!news || namespace !== settings.namespace) return;
-  announced = news.id;
-  announce(linkTo(news), stateOf(news), ' ', name(news.spec), ': ', titleOf(news));
+  if (namespace !== settings.namespace) return;
+  if (news) {
+    announced = news.id;
+    announce(linkTo(news), stateOf(news), ' ', name(news.spec), ': ', titleOf(news));
+    return;
+  }
+  const isNews = b => !noticed.has(keyOf(b)) && Date.parse(b.last_time) > recent && b.id !== data?.spot?.id;
+  const line = found?.blind_spots?.filter(isPossible).find(isNews);
+  if (!line) return;
+  noticed.add(keyOf(line));
+  announce(linkTo(line), possibleMark(), ' ', name(line.spec), ': ', possibleTitle(line.possible));
 }
 
 // noticeWithdrawal tells of a withdrawal that changes what the page or the notice shows. It does so once for each deviation.

@@ -98,7 +98,9 @@ func TestPossibleDeviations(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	do("another page", chromedp.Navigate(n.console+"#/cluster"), saying(`*[@id="live"]`, "live"))
 	race("p-1", "bill")
+	do("a notice", saying(`*[@id="notice"]`, "possible deviation plan: closed"))
 	race("p-2", "bill")
 	race("p-3", "<img>")
 	const bill = `//ul[contains(@class, "possibles")]//a[@class="main"][contains(., "bill")]`
