@@ -36,6 +36,9 @@ func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 		r.withdrawPassed(steps)
 	}
 	s.countPossible(rec.key, in, in.unproved(), nil)
+	if len(in.possible.GetDeviations()) > 0 { // or they would also count as gone with the instance
+		in.editPossible().Deviations = nil
+	}
 }
 
 // whole reports whether the history has all steps, and one version has judged them.

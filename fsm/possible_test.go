@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -207,6 +208,37 @@ func TestATableAndAServiceAreDifferentProcesses(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
+	read := func(l *log, run int64) {
+		for line, step := range [][2]string{{"", "new"}, {"activate", "active"}, {"order", "ordered"}} {
+			cmd := readingOf("plan", step[0], step[1], uint64(line), run)
+			c := cmd.GetStep()
+			c.EventTime, c.Stamp = l.now.Add(-time.Minute).Truncate(time.Hour).UnixNano()+int64(line), fmt.Sprint("shop\x00\x00", line)
+			c.Observation.Reading.SkewMillis = 1000
+			l.do(cmd)
+		}
+	}
+	for want, end := range map[string]func(*log){
+		"1 counted, 0 withdrawn, 0 gone": func(*log) {},
+		"2 counted, 1 withdrawn, 0 gone": func(l *log) { read(l, 1) },
+		"1 counted, 0 withdrawn, 1 gone": func(l *log) { l.do(eraseCommand(1, "a")) },
+	} {
+		l, s := newShardLog(t)
+		l.do(installFileAs(t, "plan", SpecKey{"default", "plan", 1}))
+		read(l, 0)
+		end(l)
+		var got []string
+		for e := range s.ledger.All() {
+			if e.Kind == ledger.Possible {
+				got = append(got, fmt.Sprintf("%d counted, %d withdrawn, %d gone", e.Count, e.Withdrawn, e.Gone))
+			}
+		}
+		if !slices.Equal(got, []string{want}) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

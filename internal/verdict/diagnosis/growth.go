@@ -1,21 +1,16 @@
 package diagnosis
 
 import (
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/internal/verdict/leftout"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
 // A serial number or a date is a clock by another name, and a running total tells the age of its instance. Such a value can be a
 // better clock than the time of the offending step, so it would stand out even among steps of the same time.
-
-// growthMark comes before the name of a field that has grown with the steps of an instance. A profile has these names in the note
-// of its data, where nodes of earlier releases ignore them.
-const growthMark = "+"
 
 // reading is a value on a scale, and when it was seen.
 type reading struct {
@@ -88,17 +83,15 @@ func (t trait) isPlaceholder() bool {
 
 // isRunningTotal reports whether an attribute has grown from step to step in most affected instances.
 func (s Study) isRunningTotal(a attribute) bool {
-	hasGrown := func(p *peerv1.Profile) bool {
-		return slices.Contains(leftout.Names(p.Data[leftout.Key]), growthMark+a.field)
-	}
+	hasGrown := func(p *peerv1.Profile) bool { return slices.Contains(p.Grown, a.field) }
 	return a.kind == kindData && having(s.Affected, hasGrown).most()
 }
 
-// markGrowth notes in the data of a profile which numbers have grown over the steps with its action.
-func markGrowth(p *peerv1.Profile, steps []impact.Step) {
+// grownFields returns the fields whose numbers have grown over the steps with an action.
+func grownFields(steps []impact.Step, action string) []string {
 	readings := map[string][]reading{}
 	for _, st := range steps {
-		if st.Action != p.Action {
+		if st.Action != action {
 			continue
 		}
 		for field, value := range st.Data.All() {
@@ -107,9 +100,5 @@ func markGrowth(p *peerv1.Profile, steps []impact.Step) {
 			}
 		}
 	}
-	for field := range readings {
-		if grows(readings[field]) && !strings.Contains(field, ",") {
-			p.Data[leftout.Key] += "," + growthMark + field
-		}
-	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(readings)), func(field string) bool { return !grows(readings[field]) })
 }

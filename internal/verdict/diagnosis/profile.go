@@ -79,7 +79,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	profile.Outlived = story.Retention > 0 && p.Now-st.Stored > story.Retention
 	if charge != nil {
 		profile.Waited = charge.Happened - st.Happened
-		markGrowth(profile, story.Steps[:at+1])
+		profile.Grown = grownFields(story.Steps[:at+1], st.Action)
 	}
 	if race := RaceAt(p.Deviation, story, at); race != nil {
 		profile.Race = true

@@ -860,7 +860,9 @@ type Profile struct {
 	// The release of the step before.
 	ReleaseBefore string `protobuf:"bytes,11,opt,name=release_before,json=releaseBefore,proto3" json:"release_before,omitempty"`
 	// The step is older than the retention of the instance, so the correct instances of its time may be pruned.
-	Outlived      bool `protobuf:"varint,12,opt,name=outlived,proto3" json:"outlived,omitempty"`
+	Outlived bool `protobuf:"varint,12,opt,name=outlived,proto3" json:"outlived,omitempty"`
+	// For an affected instance: the fields of data whose numbers have grown over its steps with the action, sorted.
+	Grown         []string `protobuf:"bytes,13,rep,name=grown,proto3" json:"grown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -977,6 +979,13 @@ func (x *Profile) GetOutlived() bool {
 		return x.Outlived
 	}
 	return false
+}
+
+func (x *Profile) GetGrown() []string {
+	if x != nil {
+		return x.Grown
+	}
+	return nil
 }
 
 // TrialRequest has a shard judge up to limit instances, after an identifier, by a compiled specification.
@@ -3698,7 +3707,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\rcounted_since\x18\x06 \x01(\x03R\fcountedSince\x121\n" +
 	"\bprofiles\x18\a \x03(\v2\x15.spex.peer.v1.ProfileR\bprofiles\x12\x12\n" +
 	"\x04more\x18\b \x01(\bR\x04more\x12#\n" +
-	"\rwithout_specs\x18\t \x03(\tR\fwithoutSpecs\"\xa3\x04\n" +
+	"\rwithout_specs\x18\t \x03(\tR\fwithoutSpecs\"\xb9\x04\n" +
 	"\aProfile\x12\x1a\n" +
 	"\baffected\x18\x01 \x01(\bR\baffected\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +
@@ -3713,7 +3722,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x13race_of_same_action\x18\n" +
 	" \x01(\bR\x10raceOfSameAction\x12%\n" +
 	"\x0erelease_before\x18\v \x01(\tR\rreleaseBefore\x12\x1a\n" +
-	"\boutlived\x18\f \x01(\bR\boutlived\x1a7\n" +
+	"\boutlived\x18\f \x01(\bR\boutlived\x12\x14\n" +
+	"\x05grown\x18\r \x03(\tR\x05grown\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
