@@ -35,6 +35,9 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c.checkNames()
 	c.checkCounts()
 	seen["lives"]++
+	if c.isTangled() {
+		seen["tangled lives"]++
+	}
 	seen["steps"] += len(l.Steps)
 	seen["doubts"] += len(c.want.Doubts)
 	for _, name := range l.played {
@@ -74,10 +77,10 @@ func (c *comparison) shrunk() *comparison {
 // checkAccusations demands that each accusation is a fault of the plain reading, and that no history does without it. Of two faults that
 // no history avoids together, Spex may accuse either.
 func (c *comparison) checkAccusations() {
-	left := slices.Concat(c.got.accused, c.want.Provable)
+	left, tangled := slices.Concat(c.got.accused, c.want.Provable), c.isTangled()
 	for _, f := range c.got.accused {
 		others := left.Without(f)
-		if c.tangled {
+		if tangled {
 			others = nil
 		}
 		switch {
@@ -88,46 +91,6 @@ func (c *comparison) checkAccusations() {
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
-}
-
-// withFewerClocks returns the life with a right clock for each step that several steps have overtaken within the tolerance. Spex tries
-// such a step where its time puts it, and behind all of these, but not between them.
-func (c *comparison) withFewerClocks() reference.Life {
-	l := c.Life
-	l.Steps = slices.Clone(l.Steps)
-	for i, late := range l.Steps {
-		overtaking := 0
-		for _, st := range l.Steps {
-			if st.Arrived < late.Arrived && late.Time < st.Time && st.Time <= late.Time+late.Tolerance {
-				overtaking++
-			}
-		}
-		if overtaking > 1 {
-			l.Steps[i].Tolerance = 0
-		}
-	}
-	return l
-}
-
-// hiddenByHoles returns the faults of the readings in which only the first holes have their true steps, and of the order that Spex shows.
-// Once a hole has excused a step, Spex reads on from the state that allows the step. It returns nothing if Spex has excused nothing.
-func (c *comparison) hiddenByHoles() (faults reference.Faults) {
-	if c.countHoles() == 0 || len(c.plain.Without(c.got.accused...)) == 0 {
-		return nil
-	}
-	steps := c.Plain()
-	for i := range steps {
-		if steps[i].Hole {
-			steps[i].Hole = false
-			faults = append(faults, reference.Read(c.Start, steps...)...)
-		}
-	}
-	var shown []reference.Step
-	for _, st := range c.got.steps[1:] {
-		shown = append(shown, c.step(eventOf(st)))
-	}
-	faults = append(faults, reference.Read(c.Start, shown...)...)
-	return slices.DeleteFunc(faults, func(f reference.Fault) bool { return slices.Contains(c.plain, f) || c.placeOf(f) == withoutHole })
 }
 
 // checkProvable demands that each provable fault is a deviation. After a hole, it may be a possible deviation.
@@ -185,7 +148,8 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 // checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else. The name is that of the first
 // fault, unless a hole could explain that fault too.
 func (c *comparison) checkNames() {
-	if excused := c.plain.Without(c.got.accused...); c.tangled && len(excused) > 0 {
+	excused := c.plain.Without(c.got.accused...)
+	if c.isTangled() && len(excused) > 0 {
 		if !slices.ContainsFunc(excused, c.isNamed) {
 			c.fail("none of %v has a name", excused)
 		}
@@ -193,14 +157,15 @@ func (c *comparison) checkNames() {
 	}
 	for _, doubt := range c.want.Doubts {
 		first := doubt[0]
+		fitting := slices.Concat(doubt, c.hiddenNear(first))
 		if c.placeOf(first) == withoutHole {
-			doubt = doubt[:1]
+			fitting = doubt[:1]
 		}
-		if !c.got.accused.Has(first) && !slices.ContainsFunc(doubt, c.isNamed) {
+		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) {
 			c.fail("%v is excused, but has no name", first)
 		}
 	}
-	excused := slices.Concat(c.plain.Without(c.got.accused...), c.hidden)
+	excused = slices.Concat(excused, c.hidden)
 	for _, p := range c.got.instance.GetPossibleDeviations() {
 		hasNoRoom := p.GetKind() == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED && len(c.got.instance.GetPossibleDeviations()) >= maxNames
 		if !hasNoRoom && !slices.ContainsFunc(excused, func(f reference.Fault) bool { return f.Title() == titleOf(p) }) {

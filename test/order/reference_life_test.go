@@ -31,8 +31,7 @@ type setting struct {
 	rollout            bool
 	// holes is how many steps go missing at least.
 	holes int
-	// tangled is set if the one scene of a life has many races, which share their steps. One right name is enough then, and
-	// an instance that no history clears may be accused of any fault of its plain reading.
+	// tangled is set if a scene has many races, which share their steps.
 	tangled bool
 	// busy lets all steps be close to others. overlapping lets one sender always be behind.
 	busy, overlapping bool

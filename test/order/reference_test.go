@@ -13,8 +13,6 @@ import (
 	"github.com/spexio/spex/test/order/internal/reference"
 )
 
-var playsWaiting = flag.Bool("order.waiting", false, "also play the settings that the reference does not demand yet")
-
 var shrinks = flag.Bool("order.shrink", false, "leave out the steps of a failed life that do not matter")
 
 var allSpecifications = []reference.Specification{reference.Rental, reference.Wallet, reference.Card, reference.Show}
@@ -43,7 +41,7 @@ var settings = []setting{
 	{name: "holes", lives: 12, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
 	{name: "sums", lives: 6, steps: 5, scenesApart: 4, scenes: []scene{hole}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
-	{name: "many-holes", lives: 2, steps: 150, scenesApart: 25, scenes: scenesOfHoles, delayed: 100, holes: 36},
+	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
 	{name: "busy", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true},
 	{name: "overlapping", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
@@ -56,29 +54,7 @@ const (
 )
 
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
-var floors = map[string]int{withoutHole: 100, afterHole: 50, afterManyHoles: 0}
-
-// waiting has what the definition demands, and this test does not demand yet. A setting that waits is played only with -order.waiting.
-var waiting = []struct{ waitsFor, setting, meanwhile string }{
-	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy"},
-	{waitsFor: "a search that finds the correct order of several close steps for any rule", setting: "hard-bursts", meanwhile: "bursts have simple rules"},
-	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see withFewerClocks"},
-	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
-	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
-	{waitsFor: "a mark that excuses no more than its one step could", meanwhile: "see hiddenByHoles"},
-	{waitsFor: "a 33rd mark that withdraws no proved finding", meanwhile: "the floor with over 32 holes is lower still"},
-	{waitsFor: "marks for skipped records, adoptions, restores with a loss, and recoveries", meanwhile: "each hole is a dropped step"},
-	{waitsFor: "rollouts that end cleanly", meanwhile: "no rollout ends"},
-}
-
-func isOff(s setting) bool {
-	for _, w := range waiting {
-		if w.setting == s.name {
-			return !*playsWaiting
-		}
-	}
-	return false
-}
+var floors = map[string]int{withoutHole: 100, afterHole: 60, afterManyHoles: 40}
 
 // lifeOf returns the life of a seed. The specifications take turns.
 func (s setting) lifeOf(seed uint64) *life {
