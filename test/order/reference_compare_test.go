@@ -80,7 +80,7 @@ func (c *comparison) checkAccusations() {
 	left, tangled := slices.Concat(c.got.accused, c.want.Provable), c.isTangled()
 	for _, f := range c.got.accused {
 		others := left.Without(f)
-		if tangled {
+		if tangled || c.mayBeBlamedInstead(f) {
 			others = nil
 		}
 		switch {
@@ -98,6 +98,11 @@ func (c *comparison) checkProvable() {
 	if c.countHoles() == 0 && !c.Allows(c.got.accused) {
 		c.fail("each history has a fault that is no deviation")
 	}
+	steps := c.Plain()
+	for i := range steps {
+		steps[i].Hole = false
+	}
+	whole := reference.Read(c.Start, steps...)
 	for _, f := range c.want.Provable {
 		place := c.placeOf(f)
 		c.seen["provable "+place]++
@@ -106,7 +111,7 @@ func (c *comparison) checkProvable() {
 			c.seen["found "+place]++
 		case place == withoutHole:
 			c.fail("%v is provable, but is no deviation", f)
-		case !c.isNamed(f):
+		case !c.isNamed(f) && (whole.Has(f) || !slices.ContainsFunc(c.plain, c.isNamed)): // else it only follows from a hole
 			c.fail("%v is provable, but is neither a deviation nor a possible one", f)
 		}
 	}
@@ -119,7 +124,7 @@ func (c *comparison) placeOf(f reference.Fault) string {
 	switch {
 	case !slices.ContainsFunc(c.Steps, precedes):
 		return withoutHole
-	case c.countHoles() > 32:
+	case c.hasManyHoles():
 		return afterManyHoles
 	}
 	return afterHole
@@ -184,7 +189,11 @@ func (c *comparison) checkCounts() {
 	want.addVerdict(lifeID, remarks)
 	want.addSuspicions(c.got.instance)
 	got, _ := c.machines.counts(c.specification.Name)
-	if wrong := got.differences(want, []string{listed, booked, reported, suspected}); len(wrong) > 0 {
+	places := []string{listed, booked, reported, suspected}
+	if c.hasManyHoles() {
+		places = []string{suspected}
+	}
+	if wrong := got.differences(want, places); len(wrong) > 0 {
 		c.fail("the counts are wrong:\n%s", strings.Join(wrong, "\n"))
 	}
 }

@@ -183,8 +183,9 @@ var handovers = burstScene("times that are taken up to 80 ms late", func(d dice,
 	}
 })
 
-// holeScene returns a scene in which a step goes missing, without which the next step or a silence is a fault. lose gets that step.
-func holeScene(name string, lose func(*life, *reference.Step)) scene {
+// holeScene returns a scene in which a step goes missing, without which the next step or a silence is a fault. fits chooses the
+// missing step, and lose gets it.
+func holeScene(name string, fits func(reference.Step) bool, lose func(*life, *reference.Step)) scene {
 	return scene{name, func(l *life) bool {
 		silent := l.dice.oneIn(4)
 		steps := l.find(2, func(steps ...reference.Step) bool {
@@ -192,7 +193,7 @@ func holeScene(name string, lose func(*life, *reference.Step)) scene {
 			if silent {
 				steps[1] = reference.Step{Action: reference.Look, Time: steps[0].Time + longSilence}
 			}
-			return l.isCorrect(steps...) && !l.isCorrect(steps[1])
+			return fits(steps[0]) && l.isCorrect(steps...) && !l.isCorrect(steps[1])
 		})
 		if steps == nil {
 			return false
@@ -209,9 +210,15 @@ func holeScene(name string, lose func(*life, *reference.Step)) scene {
 	}}
 }
 
-var hole = holeScene("a hole", func(_ *life, st *reference.Step) { st.Hole = true })
+func anyStep(reference.Step) bool { return true }
 
-var sentAgain = holeScene("refused and sent again", func(l *life, st *reference.Step) {
+func drop(_ *life, st *reference.Step) { st.Hole = true }
+
+var hole = holeScene("a hole", anyStep, drop)
+
+var holeInSum = holeScene("a missing negative term", func(st reference.Step) bool { return st.Action == "book" && st.Key == 1 }, drop)
+
+var sentAgain = holeScene("refused and sent again", anyStep, func(l *life, st *reference.Step) {
 	l.refusals = append(l.refusals, *st)
 	l.arrive(st, st.Arrived+l.dice.upTo(10*time.Second))
 })

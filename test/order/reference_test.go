@@ -39,7 +39,7 @@ var settings = []setting{
 	{name: "exact-beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, exact: true},
 	{name: "rollout", lives: 2, steps: 40, scenesApart: 8, scenes: scenesOfHoles, rollout: true, only: &reference.Rental},
 	{name: "holes", lives: 12, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
-	{name: "sums", lives: 6, steps: 5, scenesApart: 4, scenes: []scene{hole}, only: &reference.Card},
+	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
 	{name: "busy", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true},

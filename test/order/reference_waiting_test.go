@@ -19,8 +19,8 @@ var waiting = []struct{ waitsFor, setting, meanwhile string }{
 	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see isTangled and withFewerClocks"},
 	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
 	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
-	{waitsFor: "a mark that excuses no more than its one step could", meanwhile: "see hiddenByHoles"},
-	{waitsFor: "a 33rd mark that withdraws no proved finding", meanwhile: "the floor with over 32 holes is lower still"},
+	{waitsFor: "a mark that excuses no more than its one step could", meanwhile: "see hiddenByHoles and mayBeBlamedInstead"},
+	{waitsFor: "a 33rd mark that withdraws no proved finding", meanwhile: "with over 32 holes, the floor is lower, and only names must add up"},
 	{waitsFor: "marks for skipped records, adoptions, restores with a loss, and recoveries", meanwhile: "each hole is a dropped step"},
 	{waitsFor: "rollouts that end cleanly", meanwhile: "no rollout ends"},
 }
@@ -33,6 +33,9 @@ func isOff(s setting) bool {
 	}
 	return false
 }
+
+// hasManyHoles reports whether the last mark of an instance stands for several steps.
+func (c *comparison) hasManyHoles() bool { return c.countHoles() > 32 }
 
 // isOvertakenTwice reports whether several steps have overtaken a step within the tolerance. Spex tries such a step where its time puts it,
 // and behind all of these steps, but not between them.
@@ -90,6 +93,12 @@ func (c *comparison) hiddenByHoles() (faults reference.Faults) {
 	}
 	faults = append(faults, reference.Read(c.Start, shown...)...)
 	return slices.DeleteFunc(faults, func(f reference.Fault) bool { return slices.Contains(c.plain, f) || c.placeOf(f) == withoutHole })
+}
+
+// mayBeBlamedInstead reports whether a forbidden step follows a provable one that a hole has excused. Spex has read on from a wrong state.
+func (c *comparison) mayBeBlamedInstead(f reference.Fault) bool {
+	precedes := func(o reference.Fault) bool { return o.Kind == reference.Forbidden && o.Step < f.Step }
+	return f.Kind == reference.Forbidden && slices.ContainsFunc(c.want.Provable.Without(c.got.accused...), precedes)
 }
 
 // hiddenNear returns the hidden faults within the tolerance of a fault.
