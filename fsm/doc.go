@@ -130,7 +130,7 @@
 //
 //   - The names lie in the Possibilities, so a saved state has them, and a replay finds those after it again. Only the differences
 //     are counted, as with findings.
-//   - A name is the same whether the times or the arrivals have left the order open. Otherwise one race would have two lines.
+//   - Close steps have the same reason whether or not they arrive in a correct order. Otherwise one race would have two lines.
 //   - The ledger counts the instances that are gone, since an index with a class for each set of names would have no bound.
 //
 // # Previous values

@@ -201,6 +201,9 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	next.setEarlier(from.endEra(rec))
 	next.spec, in.spec, in.trail = to.key, to.key, nil
 	in.saved = savedAcross(from, to, in.saved)
+	if to.definition.GetExactTimes() && !from.definition.GetExactTimes() {
+		in.exactSince = s.now
+	}
 	if old.trail != nil && to.frontiers != nil && !s.looksUp(to) {
 		in.trail = s.followHistory(to, in, false)
 		s.migrationWork += in.history.len()

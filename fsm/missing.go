@@ -91,7 +91,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 		return
 	}
 	p := m.spec(in.spec)
-	missing := p.missingStep(in, c, reason, arrived, m.closeness(p))
+	missing := p.missingStep(in, c, reason, arrived, m.closeness(p, in))
 	if in.missing.Find(missing) >= 0 {
 		return
 	}
@@ -343,7 +343,7 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 	if !m.active() || !p.mayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived, m.closeness(p))
+	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived, m.closeness(p, in))
 	in.missing = append(slices.Clip(marks), late)
 	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks

@@ -9,15 +9,17 @@ import (
 
 // closeness has what that depends on besides the steps.
 type closeness struct {
-	// exact is set if programs take their times while they hold the row.
-	exact bool
+	// exact is set if programs take their times while they hold the row. That counts for the steps that were stored after exactSince.
+	exact      bool
+	exactSince int64
 	// sourcesApart is set from feature.SourcesApart on.
 	sourcesApart bool
 }
 
-func (s *judge) closeness(p *specState) closeness {
+func (s *judge) closeness(p *specState, in *instance) closeness {
 	level := s.entry.level
-	return closeness{exact: level >= feature.ExactTimes && p.definition.GetExactTimes(), sourcesApart: level >= feature.SourcesApart}
+	exact := level >= feature.ExactTimes && p.definition.GetExactTimes()
+	return closeness{exact: exact, exactSince: in.exactSince, sourcesApart: level >= feature.SourcesApart}
 }
 
 // isCloseTo reports whether two steps are of different processes, and their times prove no order.
@@ -34,7 +36,8 @@ func (st *step) isCloseTo(o *step, c closeness) bool {
 		later = o
 	}
 	endsTransaction := later.database != 0 // the other step may be a part of it
-	return !c.exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
+	exact := c.exact && min(st.time, o.time) > c.exactSince
+	return !exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
 }
 
 // hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.

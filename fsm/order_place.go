@@ -177,7 +177,7 @@ func (s *judge) mayPrecedeFault(rec *record, p *specState, c *statev1.Step, next
 		}
 		overtook := st.untimed() && st.time > when.Time
 		faulty := p.atFault(st) || in.trail.provedBy(seq) != nil
-		if faulty && st.t.Action != c.GetAction() && (overtook || !st.is(movable) && st.isCloseTo(next, s.closeness(p))) {
+		if faulty && st.t.Action != c.GetAction() && (overtook || !st.is(movable) && st.isCloseTo(next, s.closeness(p, in))) {
 			progress := p.table().Targets(in.state, c.GetAction())
 			return len(progress) == 0 || slices.Contains(progress, in.state)
 		}
@@ -393,7 +393,7 @@ func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []
 		lowest = min(lowest, in.firstThatMayBeMet())
 	}
 	if s.level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p)))
+		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p, in)))
 	}
 	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
 	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {

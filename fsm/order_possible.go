@@ -11,9 +11,9 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// If the best order is not that by time, the faults that it avoids are possible deviations. One race can cause many faults, since
-// the steps after it come in a wrong state. So the order by time is mended one step at a time, and only the first fault of each
-// order on the way gets a name. Two races then have two names, and each has the same name in every instance.
+// If the best order is not that by time, the faults that it avoids are possible deviations. But after a forbidden step that changes
+// the state, further steps are at fault only because they come in a wrong state. So the order by time is mended one step at a time,
+// and in each order on the way, only the faults up to such a step get names. Two races then have two names, and a handover has one.
 
 // maxMended bounds the orders on that way. All faults of the last one get names.
 const maxMended = 16
@@ -51,6 +51,7 @@ func withPossible(old *statev1.Possibilities, d *possible.Deviation) *statev1.Po
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names.
 func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
+	var leading, moved []avoided
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
 			r = o.replay(plain.steps, list)
@@ -60,14 +61,16 @@ func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 			place++
 		}
 		faults := o.avoidedIn(r, list[place], goal[place])
-		last := mended == maxMended || onlyKnownRules(faults, found)
-		if !last {
-			faults = ofFirstStep(faults, &r.rec.live.history)
+		if len(leading) > 0 && indexOfFault(faults, leading[len(leading)-1]) >= 0 { // the last move has mended another race than this fault's
+			found = withAvoided(found, moved)
 		}
-		found = withAvoided(found, faults)
-		if last {
-			break
+		renewCauses(found, faults)
+		if mended == maxMended || onlyKnownRules(faults, found) {
+			return withAvoided(found, faults)
 		}
+		leading = untilWrongState(faults, &r.rec.live.history)
+		found = withAvoided(found, leading)
+		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoided) bool { return f.seq != o.steps[goal[place]].Seq })
 		list = moveTo(list, goal[place], place)
 	}
 	return found
@@ -94,7 +97,7 @@ func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided)
 	}
 	h := &o.draft.history
 	a, b := o.steps[passed].Seq, o.steps[passing].Seq
-	reason := h.at(a).whyUnordered(h.at(b), o.judge.closeness(o.p))
+	reason := h.at(a).whyUnordered(h.at(b), o.judge.closeness(o.p, o.draft))
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
 		name := r.nameOf(f)
 		name.Reason = reason
@@ -124,30 +127,42 @@ func (r *replay) nameOf(f fault) *possible.Deviation {
 // whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
 func (st *step) whyUnordered(o *step, c closeness) string {
 	bothVersioned := st.source == ownRow && o.source == ownRow
-	switch {
+	switch near := st.isCloseTo(o, c); {
+	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
+		return possible.SourceClock
+	case !near:
+		return possible.Clocks
 	case bothVersioned && st.rare.GetMajor() == o.rare.GetMajor():
 		return possible.SameVersion
-	case !st.isCloseTo(o, c):
-		return possible.Clocks
 	case !st.hasReporterOf(o):
 		return possible.TwoReporters
 	}
 	return possible.CloseSteps
 }
 
-// ofFirstStep returns the faults of the step that comes first in a history.
-func ofFirstStep(faults []avoided, h *history) []avoided {
-	if len(faults) == 0 {
-		return nil
-	}
+// hasSkewOfSource reports whether the clock_skew of its mapping has given a late step more tolerance than its specification.
+func (st *step) hasSkewOfSource() bool {
+	return st.is(ofSource) && st.database == 0 && st.rare.GetToleranceNanos() != 0
+}
+
+// untilWrongState returns faults in the order of their steps, up to the first forbidden step that changes the state.
+func untilWrongState(faults []avoided, h *history) []avoided {
 	place := func(f avoided) uint64 {
 		if !h.has(f.seq) {
 			return 0
 		}
 		return h.place(f.seq)
 	}
-	first := slices.MinFunc(faults, func(a, b avoided) int { return cmp.Compare(place(a), place(b)) })
-	return slices.DeleteFunc(faults, func(f avoided) bool { return f.seq != first.seq })
+	list := slices.Clone(faults)
+	slices.SortStableFunc(list, func(a, b avoided) int { return cmp.Compare(place(a), place(b)) })
+	strays := slices.IndexFunc(list, func(f avoided) bool {
+		return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
+	})
+	if strays < 0 {
+		return list
+	}
+	last := place(list[strays])
+	return slices.DeleteFunc(list, func(f avoided) bool { return place(f) > last })
 }
 
 // onlyKnownRules reports whether there are faults, and all are of rules that have been found. Mending them would bring no new name.
@@ -158,14 +173,25 @@ func onlyKnownRules(faults, found []avoided) bool {
 	return len(faults) > 0 && !slices.ContainsFunc(faults, isNew)
 }
 
-// withAvoided adds faults to those that were found. A fault that needs several steps to pass keeps its first name.
+func indexOfFault(list []avoided, f avoided) int {
+	return slices.IndexFunc(list, func(other avoided) bool { return other.fault == f.fault })
+}
+
+// withAvoided adds faults to those that were found. A fault keeps its first name.
 func withAvoided(found, faults []avoided) []avoided {
 	for _, f := range faults {
-		if i := slices.IndexFunc(found, func(old avoided) bool { return old.fault == f.fault }); i >= 0 {
-			found[i].passed = f.passed
-		} else {
+		if indexOfFault(found, f) < 0 {
 			found = append(found, f)
 		}
 	}
 	return found
+}
+
+// renewCauses gives the faults that are still there the cause of the next move. In the end, each has that of the move that mends it.
+func renewCauses(found, faults []avoided) {
+	for _, f := range faults {
+		if i := indexOfFault(found, f); i >= 0 {
+			found[i].passed, found[i].name.Reason = f.passed, f.name.Reason
+		}
+	}
 }

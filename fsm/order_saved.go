@@ -32,6 +32,8 @@ type ordering struct {
 	saved []*statev1.SavedState
 	// possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
 	possible *statev1.Possibilities
+	// exactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
+	exactSince int64
 }
 
 // latest returns the sequence number of the step that happened last, which has led to the state of the instance.
@@ -39,15 +41,15 @@ func (in *instance) latest() uint64 { return in.seq - in.behind }
 
 // record returns nil for the zero value.
 func (o *ordering) record() *statev1.OrderRecord {
-	inOrder := o.behind == 0 && !o.orderUnknown
+	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0
 	if inOrder && len(o.saved) == 0 && o.possible == nil {
 		return nil
 	}
-	return &statev1.OrderRecord{Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible}
+	return &statev1.OrderRecord{Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince}
 }
 
 func restoreOrdering(r *statev1.OrderRecord) ordering {
-	return ordering{behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible()}
+	return ordering{behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince()}
 }
 
 // saveIfDue saves the state of an instance before a movable step, if no earlier state would do, or if the last one is far back.

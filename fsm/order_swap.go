@@ -128,7 +128,7 @@ func (w *swapSearch) meetDeadline(list []int, f noted) []int {
 // maySwap is timeline.Swappable.
 func (w *swapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
-	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.closeness(w.p)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.closeness(w.p, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether there is another order at all.

@@ -50,6 +50,7 @@ func (x excuser) name(d *possible.Deviation, reason string, excuses bool) {
 }
 
 // countPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
+// A further step with a possible deviation dates its line, which may be marked fixed.
 func (s *judge) countPossible(key Key, in *instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
@@ -59,23 +60,27 @@ func (s *judge) countPossible(key Key, in *instance, was, now possible.List) {
 			s.ledger.WithdrawPossible(k, key.ID)
 		}
 	}
-	for _, d := range now.Except(was) {
-		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
-		if possible.IsUnnamed(d) {
+	for _, d := range now {
+		k, old := possible.KeyOf(key.Namespace, in.spec.Name, d), was.Find(d)
+		switch {
+		case old == nil && possible.IsUnnamed(d):
 			s.ledger.Drop(k, s.entry.now, &statev1.ReportRecord{Time: s.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
-			continue
+		case old == nil:
+			r := s.reportOfPossible(key, in, d, d.Seqs[0])
+			s.report(r)
+			s.ledger.CountPossible(k, r)
+		case possible.Newest(d) > possible.Newest(old):
+			s.ledger.RepeatPossible(k, s.reportOfPossible(key, in, d, possible.Newest(d)))
+		case possible.Newest(d) < possible.Newest(old):
+			s.ledger.UndoRepeat(k, key.ID)
 		}
-		r := in.reportOf(key, d)
-		s.report(r)
-		s.ledger.CountPossible(k, r)
 	}
 }
 
-// reportOf returns the report about a possible deviation of an instance.
-func (in *instance) reportOf(key Key, d *possible.Deviation) *statev1.ReportRecord {
-	seq := d.Seqs[0]
+// reportOfPossible returns the report about a possible deviation at a step.
+func (s *judge) reportOfPossible(key Key, in *instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
-		Kind: ledger.Possible, Spec: in.spec.Proto(), Step: StepRef{key, in.incarnation, seq}.Proto(), State: in.state, Possible: d,
+		Kind: ledger.Possible, Time: s.entry.now, Spec: in.spec.Proto(), Step: StepRef{key, in.incarnation, seq}.Proto(), State: in.state, Possible: d,
 	}
 	if in.history.has(seq) {
 		r.EventTime = in.history.at(seq).eventTime

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // named returns the accusations and the possible deviations of the instance. It checks that the ledger counts just these, and that
@@ -66,6 +67,14 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"both, far apart", "plan", handover + charges + race, activatedEarly + closely + "; " + chargedLate + closely},
 		{"both within one swap", "plan", "; activate t=10.101s by=b; cancel t=10.102s by=c; charge t=10.103s by=d; order t=10.104s by=a",
 			activatedEarly + closely + "; " + chargedLate + closely},
+		{"two races around one step", "pausing", "; edit t=10.06s by=b; pause t=10.07s by=a; load t=10.08s by=c; resume t=10.11s by=a",
+			"active --[edit]-> active" + closely + "; paused --[load]-> paused" + closely},
+		{"two steps in one pause", "pausing", "; pause t=10.05s by=a; load t=10.07s by=b; charge t=10.09s by=b; resume t=10.12s by=a",
+			"paused --[charge]-> paused" + closely + "; paused --[load]-> paused" + closely},
+		{"a race that is mended first", "pausing", "; archive t=10.06s by=b; pause t=10.07s by=a; load t=10.08s by=c",
+			"active --[archive]-> archived" + closely + "; paused --[load]-> paused" + closely},
+		{"each has its own reason", "pausing", "; edit t=10.06s by=b; pause t=10.07s by=a; resume t=20.9s by=a; charge t=20.1s by=c",
+			"active --[edit]-> active" + closely + "; paused --[charge]-> paused (clocks)"},
 		{"beside a deviation", "plan", handover + "; order t=12s", "order; " + activatedEarly + closely},
 		{"one version", "plan", inOrder + "; cancel t=20.101s by=a v=3; charge t=20.161s by=b v=3", chargedLate + " (same_version)"},
 		{"clocks", "plan", "; order t=10.5s by=a; activate t=10.1s by=b", activatedEarly + " (clocks)"},
@@ -100,6 +109,9 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"exact times of clocks that may differ", "plan_exact", inOrder + "; charge t=20.161s by=b; cancel t=20.101s by=a", chargedLate + " (clocks)"},
 		{"exact times before a commit", "plan_exact", "; activate t=10.101s; order t=10.105s at=table/1 db=1", activatedEarly + " (two_reporters)"},
 		{"exact times after a commit", "plan_exact", inOrder + "; cancel t=20.101s at=table/1 db=1; charge t=20.161s", "charge"},
+
+		{"not the times before a migration", "plan", inOrder + race + "; migrate plan_exact; charge t=15s", chargedLate + closely},
+		{"but those after it", "plan", inOrder + "; migrate plan_exact" + race, "charge"},
 
 		{"a table and a service", "plan", "; activate t=10.101s; order t=10.101s at=table/1 db=1", activatedEarly + " (two_reporters)"},
 		{"two logs", "plan", "; activate t=10.101s at=a/1; order t=10.102s at=b/1", activatedEarly + " (two_reporters)"},
@@ -139,6 +151,36 @@ func TestWhatAnEarlierLevelHasCountedKeepsItsLine(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestAFurtherRaceOfAnInstanceDatesItsLine(t *testing.T) {
+	r := newRental(t, "rental", feature.Possible)
+	example := func(script string) string {
+		r.play(script)
+		entries, _ := r.shard.Ledger("default", "")
+		e := entries[slices.IndexFunc(entries, func(e *ledger.Entry) bool { return e.Kind == ledger.Possible })]
+		return fmt.Sprintf("%d instance, step %d, now: %t", e.Count, e.Example().GetStep().GetSeq(), e.Last == r.now.UnixNano())
+	}
+	for _, c := range [][2]string{
+		{"begin; credit n=1 t=10.101s by=b; charge n=1 t=10.103s by=a", "1 instance, step 2, now: true"},
+		{"insure t=15s", "1 instance, step 2, now: false"},
+		{"credit n=1 t=20.101s by=b; charge n=1 t=20.103s by=a", "1 instance, step 5, now: true"},
+	} {
+		if got := example(c[0]); got != c[1] {
+			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
+		}
+	}
+}
+
+func TestALateRecordOfALogNamesItsClockSkew(t *testing.T) {
+	r := newRental(t, "plan", feature.Possible)
+	r.play("begin" + inOrder + "; charge t=80s")
+	cancel := timedLine(args{s: &scenario{T: t, now: r.now}, words: strings.Fields("see a cancel - at=log/1 t=20s")}, r.shard)
+	cancel.GetStep().Observation.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, AllowedSkewMillis: 300_000}
+	r.apply(cancel)
+	if got, want := r.named(), chargedLate+" (source_clock)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -105,6 +105,7 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 	before := r.counts[namespace]
 	list, err := r.from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
 		Namespace: namespace, Ids: []string{triage.NoID}, OnlyList: true, Limit: 1,
+		WithEnded:   true, // an instance may be deleted right after its possible deviation
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
 	})
 	if err != nil {

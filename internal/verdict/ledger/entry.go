@@ -24,6 +24,9 @@ const (
 // ExistingRows is the reason in the key of a rule that the steps of a past have broken.
 const ExistingRows = 1
 
+// ErasedID stands in reports for the identifier of an instance that is erased.
+const ErasedID = "(erased)"
+
 // maxRecent is how many findings an entry keeps, and how many withdrawals.
 const maxRecent = 5
 

@@ -61,7 +61,7 @@ func (k Key) overflow() Key {
 		return group(k)
 	}
 	_, doubt := k.Fault()
-	return PossibleKey(Key{Namespace: k.Namespace, Spec: k.Spec}, doubt)
+	return PossibleKey(Key{Namespace: k.Namespace, Spec: k.Spec}, doubt, k.Cause())
 }
 
 // Take counts a report, unless its version does so, or it is about nothing that a ledger has.

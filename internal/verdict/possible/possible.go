@@ -21,7 +21,12 @@ const (
 	SameVersion  = "same_version"
 	TwoReporters = "two_reporters"
 	Clocks       = "clocks"
+	SourceClock  = "source_clock"
 )
+
+// orderReasons has these reasons. Each has its own remedy, and so its own key, whose cause is its place here from 1 on. The reasons of
+// missing steps share the cause 0, since an instance may have several of them for one fault.
+var orderReasons = []string{CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock}
 
 const (
 	// MaxNames bounds the names of an instance. Further possible deviations share one without a name.
@@ -59,8 +64,7 @@ func IsUnnamed(d *Deviation) bool { return d.GetReason() == DoubtOf(d).String() 
 
 // DoubtOf returns ledger.OrderUnknown or ledger.LacksStep.
 func DoubtOf(d *Deviation) ledger.Outcome {
-	switch d.GetReason() {
-	case CloseSteps, SameVersion, TwoReporters, Clocks, ledger.OrderUnknown.String():
+	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(orderReasons, d.GetReason()) {
 		return ledger.OrderUnknown
 	}
 	return ledger.LacksStep
@@ -76,7 +80,28 @@ func KeyOf(namespace, spec string, d *Deviation) ledger.Key {
 		Namespace: namespace, Spec: spec, Kind: d.GetKind(), Rule: d.GetRule(),
 		Transition: model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()},
 	}
-	return ledger.PossibleKey(fault, DoubtOf(d))
+	return ledger.PossibleKey(fault, DoubtOf(d), slices.Index(orderReasons, d.GetReason())+1)
+}
+
+// OfKey is the inverse of KeyOf, without steps. missing is the reason if a missing step is in doubt.
+func OfKey(k ledger.Key, missing string) *Deviation {
+	fault, _ := k.Fault()
+	d := &Deviation{Kind: fault.Kind, Rule: fault.Rule, Reason: missing}
+	if t := fault.Transition; t != (model.Transition{}) {
+		d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	}
+	if cause := k.Cause(); cause > 0 {
+		d.Reason = orderReasons[cause-1]
+	}
+	return d
+}
+
+// Newest returns the last step that a possible deviation names, or 0. It takes nil.
+func Newest(d *Deviation) uint64 {
+	if len(d.GetSeqs()) == 0 {
+		return 0
+	}
+	return d.Seqs[len(d.Seqs)-1]
 }
 
 // List has the possible deviations of an instance, one for each key, the oldest first. A value is replaced, never changed.
@@ -88,7 +113,15 @@ func (l List) index(like *Deviation) int {
 	return slices.IndexFunc(l, func(d *Deviation) bool { return KeyOf("", "", d) == key })
 }
 
-// Has reports whether the list has a possible deviation with the same key as another.
+// Find returns the possible deviation with the same key as another, or nil.
+func (l List) Find(like *Deviation) *Deviation {
+	if i := l.index(like); i >= 0 {
+		return l[i]
+	}
+	return nil
+}
+
+// Has reports whether Find finds a possible deviation.
 func (l List) Has(like *Deviation) bool { return l.index(like) >= 0 }
 
 // With returns the list with one more possible deviation. If it has that name already, it only gets the steps.

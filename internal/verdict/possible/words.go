@@ -27,6 +27,10 @@ var orderWords = map[string]struct{ why, remedy string }{
 		"The steps are correct in another order, and a clock may be wrong by enough to explain their times.",
 		"To decide it, synchronise the clocks, and lower clock_tolerance to how far they still differ.",
 	},
+	SourceClock: {
+		"The steps are correct in the order of their arrival, and the times of a source may be wrong by its clock_skew, by default 5 minutes.",
+		"To decide it, set clock_skew in the mapping to how far its times may be wrong.",
+	},
 }
 
 // InWords returns a copy of a named possible deviation of a specification, with the fields that are not stored.

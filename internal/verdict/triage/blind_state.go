@@ -127,6 +127,14 @@ func identify(b *spexv1.BlindSpot) {
 	}
 }
 
+// whyEnded is the remedy of a blind spot that has ended with its instances.
+func whyEnded(b *spexv1.BlindSpot) string {
+	if b.Possible != nil {
+		return "Its instances are gone. It was never decided."
+	}
+	return "Its instances have finished or are gone, or the rule has changed. These steps were never checked."
+}
+
 // AsDeviation returns what a decision needs to know of a blind spot.
 func AsDeviation(b *spexv1.BlindSpot) *spexv1.DeviationInfo {
 	return &spexv1.DeviationInfo{Id: b.GetId(), Kind: b.GetKind(), Spec: b.GetSpec(), State: b.GetState(), Triage: b.GetTriage(), Count: b.GetCount(), LastStoredTime: b.GetLastTime()}
@@ -144,13 +152,15 @@ func (f Findings) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1
 		f.prunedLossOf(b).explain(b)
 		d := AsDeviation(b)
 		d.State = Open
-		if len(b.Marks) > 0 {
+		if b.Possible != nil {
+			f.Specs[b.Spec].judgePossible(d, b, now)
+		} else if len(b.Marks) > 0 {
 			f.Specs[b.Spec].Judge(d, nil, now)
 		}
 		b.State, b.Triage = d.State, d.Triage
 		b.Instances = f.doubtsOf(b).instances
 		if unsettled(d) && f.hasEnded(b, req, resp.Checked) {
-			b.State, b.Triage, b.Remedy = Fixed, nil, "Its instances have finished or are gone, or the rule has changed. These steps were never checked."
+			b.State, b.Triage, b.Remedy = Fixed, nil, whyEnded(b)
 		}
 		if b.State == Open || b.State == Back {
 			resp.BlindSpots = append(resp.BlindSpots, b)

@@ -144,7 +144,8 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
-			sum.Example, sum.Text, sum.Possible = part.Example, part.Text, part.Possible
+			sum.Example, sum.Text = part.Example, part.Text
+			sum.Possible, sum.SpecVersion = part.Possible, part.SpecVersion
 		}
 	}
 	for _, part := range lossesInWatermarks(f.Watermarks) {

@@ -11,7 +11,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -49,32 +48,35 @@ func possiblePart(e *ledger.Entry) *spexv1.BlindSpot {
 	if len(e.Recent) > 0 {
 		newest = e.Recent[0]
 	}
-	fault, doubt := e.Fault()
-	usual := possible.CloseSteps // for a shard that has only withdrawn instances, which another one has counted
-	if doubt == ledger.LacksStep {
-		usual = lack.Lost
-	}
-	name := &possible.Deviation{Kind: fault.Kind, Rule: fault.Rule, Reason: cmp.Or(newest.GetPossible().GetReason(), usual)}
-	if t := fault.Transition; fault.Kind == ledger.Step || fault.Kind == ledger.Timeout {
-		name.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
-	}
+	_, doubt := e.Fault()
+	name := possible.OfKey(e.Key, cmp.Or(newest.GetPossible().GetReason(), lack.Lost)) // after a split, another shard may have all examples
 	b := &spexv1.BlindSpot{Kind: doubt.String(), Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Possible: possible.InWords(e.Spec, name)}
+	b.SpecVersion = newest.GetSpec().GetVersion()
 	b.Id, b.Example = b.Possible.Id, &spexv1.Occurrence{Time: Timestamp(newest.GetTime())}
 	for _, r := range e.Recent {
 		o := &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: Timestamp(r.GetTime()), EventTime: Timestamp(r.GetEventTime())}
 		o.Explanation = fmt.Sprintf("See step %d of %q.", o.Seq, o.Instance)
 		b.Occurrences = append(b.Occurrences, o)
 	}
-	if len(b.Occurrences) > 0 {
-		b.Example = b.Occurrences[0]
-	}
 	return b
 }
 
-// describePossible gives the sum for a possible deviation its text.
+// describePossible gives the sum for a possible deviation its text and its example.
 func describePossible(b *spexv1.BlindSpot) {
+	exists := func(o *spexv1.Occurrence) bool { return o.Instance != ledger.ErasedID }
+	if i := slices.IndexFunc(b.Occurrences, exists); i >= 0 {
+		b.Example = b.Occurrences[i]
+	}
 	b.Where = strconv.Quote(b.Id) + " in possible_deviations"
 	b.Text = fmt.Sprintf("Possible deviation of %s: %s. %s", wording.Count(b.Count, "instance"), b.Possible.GetTitle(), b.Possible.GetWhy())
+}
+
+// judgePossible gives a possible deviation its state. Like a deviation, it is fixed by a version that allows it.
+func (s Spec) judgePossible(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now time.Time) {
+	fault, _ := possible.KeyOf("", b.Spec, b.Possible).Fault()
+	like := Part(fault)
+	d.Kind, d.Rule, d.Transition, d.InstanceState = like.Kind, like.Rule, like.Transition, like.InstanceState
+	s.Judge(d, []uint64{b.SpecVersion}, now)
 }
 
 // goneOf counts the instances of a possible deviation that no longer exist.

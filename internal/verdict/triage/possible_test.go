@@ -2,9 +2,11 @@ package triage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/settle"
@@ -16,15 +18,20 @@ import (
 // races is the ledger of a shard, in which instances have possible deviations.
 type races struct{ ledger.Ledger }
 
-func raceOf(action string) (ledger.Key, *possible.Deviation) {
-	d := possible.OfStep(model.Transition{From: "cancelled", Action: action, To: "cancelled"}, 4)
-	d.Reason = possible.CloseSteps
-	return possible.KeyOf("shop", "order", d), d
+// stepOf describes a step of the first version that was stored at an hour.
+func stepOf(id string, hour int) *statev1.ReportRecord {
+	return &statev1.ReportRecord{Time: nanos(at(hour)), Spec: &statev1.SpecKey{Version: 1}, Step: &statev1.StepRef{Key: &statev1.Key{Id: id}, Seq: 4}}
 }
 
 func (l races) add(action, id string, hour int) ledger.Key {
-	key, d := raceOf(action)
-	l.CountPossible(key, &statev1.ReportRecord{Time: nanos(at(hour)), Step: &statev1.StepRef{Key: &statev1.Key{Id: id}, Seq: 4}, Possible: d})
+	return l.addFor(possible.CloseSteps, model.Transition{From: "cancelled", Action: action, To: "cancelled"}, stepOf(id, hour))
+}
+
+func (l races) addFor(reason string, t model.Transition, r *statev1.ReportRecord) ledger.Key {
+	r.Possible = possible.OfStep(t, 4)
+	r.Possible.Reason = reason
+	key := possible.KeyOf("shop", "order", r.Possible)
+	l.CountPossible(key, r)
 	return key
 }
 
@@ -55,6 +62,7 @@ func TestAKnownPossibleDeviationHidesNoOther(t *testing.T) {
 	known := a.add("remind", "o-1", 1)
 	a.add("charge", "o-2", 2)
 	b.add("charge", "o-3", 3)
+	b.add("charge", ledger.ErasedID, 4)
 	w := worldOf(10, a, b)
 	w.markOnly(known.ID(), Known, 2)
 	resp := w.list()
@@ -68,7 +76,7 @@ func TestAKnownPossibleDeviationHidesNoOther(t *testing.T) {
 	}
 	line := resp.BlindSpots[0]
 	got := fmt.Sprintln(line.Kind, line.Count, line.Instances, line.Example.Instance, line.Text, line.Remedy, line.Where)
-	for _, want := range []string{"order_unknown 2 2 o-3 ", "2 instances: cancelled --[charge]-> cancelled.", "too closely", "row's version", line.Id + `" in possible_deviations`} {
+	for _, want := range []string{"order_unknown 3 3 o-3 ", "3 instances: cancelled --[charge]-> cancelled.", "too closely", "row's version", line.Id + `" in possible_deviations`} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q", got, want)
 		}
@@ -82,10 +90,18 @@ func TestTheLifeOfAPossibleDeviation(t *testing.T) {
 		fixed bool
 		want  string
 	}{
-		"it stands":              {then: func(races, races, ledger.Key) {}, want: "open 1"},
-		"its instance is gone":   {then: func(_, child races, key ledger.Key) { child.NoteGone(key) }, want: "fixed 1"},
-		"a late step decides it": {then: func(_, child races, key ledger.Key) { child.WithdrawPossible(key, "o-1") }},
-		"it is back":             {then: func(l, _ races, _ ledger.Key) { l.add("charge", "o-2", 3) }, fixed: true, want: "back 2"},
+		"it stands":                 {then: func(races, races, ledger.Key) {}, want: "open 1"},
+		"its instance is gone":      {then: func(_, child races, key ledger.Key) { child.NoteGone(key) }, want: "fixed 1"},
+		"a late step decides it":    {then: func(_, child races, key ledger.Key) { child.WithdrawPossible(key, "o-1") }},
+		"it is back":                {then: func(l, _ races, _ ledger.Key) { l.add("charge", "o-2", 3) }, fixed: true, want: "back 2"},
+		"its instance has it again": {then: func(l, _ races, key ledger.Key) { l.RepeatPossible(key, stepOf("o-1", 3)) }, fixed: true, want: "back 1"},
+		"a late step decides the repetition": {
+			then: func(l, _ races, key ledger.Key) {
+				l.RepeatPossible(key, stepOf("o-1", 3))
+				l.UndoRepeat(key, "o-1")
+			},
+			fixed: true, want: "fixed 1",
+		},
 		"a decided instance does not bring it back": {
 			then: func(l, _ races, _ ledger.Key) { l.WithdrawPossible(l.add("charge", "o-2", 3), "o-2") }, fixed: true, want: "fixed 1",
 		},
@@ -107,9 +123,27 @@ func TestTheLifeOfAPossibleDeviation(t *testing.T) {
 	}
 }
 
+func TestEachReasonHasItsLineUntilAVersionAllowsTheStep(t *testing.T) {
+	l, reasons := races{ledger.New()}, []string{possible.CloseSteps, possible.SourceClock, lack.Dropped}
+	for _, reason := range reasons {
+		l.addFor(reason, shipped.Transition, stepOf("o-1", 1))
+	}
+	open := worldOf(10, l).list().BlindSpots
+	for _, reason := range reasons {
+		if !slices.ContainsFunc(open, func(b *spexv1.BlindSpot) bool { return b.Possible.Reason == reason && b.Count == 1 }) {
+			t.Errorf("%s has no line among %v", reason, open)
+		}
+	}
+	w := worldOf(10, l)
+	w.relaxes(2)
+	if resp := w.list(); resp.Summary.Possible != 0 || resp.MarkedBlindSpots[0].Triage.GetByVersion() != 2 {
+		t.Errorf("after a version that allows the step: %v", resp)
+	}
+}
+
 func TestOnlyMessagesAndAlertsWaitForAPossibleDeviationToSettle(t *testing.T) {
 	l := races{ledger.New()}
-	l.add("charge", "settled", 1)
+	l.RepeatPossible(l.add("charge", "settled", 1), stepOf("settled", 11))
 	l.add("charge", "young", 11)
 	for i := range 9 {
 		l.add("remind", fmt.Sprint("young-", i), 11)

@@ -4418,7 +4418,9 @@ type OrderRecord struct {
 	// The oldest first.
 	Saved []*SavedState `protobuf:"bytes,3,rep,name=saved,proto3" json:"saved,omitempty"`
 	// From feature level 11 on.
-	Possible      *Possibilities `protobuf:"bytes,4,opt,name=possible,proto3" json:"possible,omitempty"`
+	Possible *Possibilities `protobuf:"bytes,4,opt,name=possible,proto3" json:"possible,omitempty"`
+	// When the instance was last migrated from approximate event times to exact ones, in Unix nanoseconds. From feature level 12 on.
+	ExactSince    int64 `protobuf:"varint,5,opt,name=exact_since,json=exactSince,proto3" json:"exact_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4479,6 +4481,13 @@ func (x *OrderRecord) GetPossible() *Possibilities {
 		return x.Possible
 	}
 	return nil
+}
+
+func (x *OrderRecord) GetExactSince() int64 {
+	if x != nil {
+		return x.ExactSince
+	}
+	return 0
 }
 
 // MissingStep is the mark for a step that has happened, and is in no history. Times are Unix nanoseconds.
@@ -6668,12 +6677,14 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"progressed\x18\x10 \x01(\x03R\n" +
 	"progressed\x12\x1a\n" +
-	"\bmisdated\x18\x11 \x01(\bR\bmisdated\"\xaa\x01\n" +
+	"\bmisdated\x18\x11 \x01(\bR\bmisdated\"\xcb\x01\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
 	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
-	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"\xc2\x02\n" +
+	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\x12\x1f\n" +
+	"\vexact_since\x18\x05 \x01(\x03R\n" +
+	"exactSince\"\xc2\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

@@ -2104,6 +2104,11 @@ func (m *OrderRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ExactSince != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ExactSince))
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.Possible != nil {
 		size, err := m.Possible.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -3835,6 +3840,9 @@ func (m *OrderRecord) SizeVT() (n int) {
 	if m.Possible != nil {
 		l = m.Possible.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.ExactSince != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ExactSince))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9710,6 +9718,25 @@ func (m *OrderRecord) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExactSince", wireType)
+			}
+			m.ExactSince = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ExactSince |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

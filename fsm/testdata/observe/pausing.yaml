@@ -1,0 +1,8 @@
+name: rental
+model: specification
+transitions:
+  - [active, [charge, load], active]
+  - [active, pause, paused]
+  - [paused, edit, paused]
+  - [paused, resume, active]
+  - [paused, archive, archived]
