@@ -4,7 +4,7 @@
 // messages to a system, and disturbs the system meanwhile. The oracle is `spex log check` on the sorted log. It knows nothing of how a
 // late step takes its place: change it only after the manual.
 //
-// The reference is the oracle for verdicts: see internal/reference. The wallets cover what it does not know yet. Their simulated system
+// The reference is the oracle for verdicts: see internal/testkit/reference. The wallets cover what it does not know yet. Their simulated system
 // knows which of its steps is wrong.
 package order
 

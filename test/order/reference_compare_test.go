@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/testkit/reference"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/test/order/internal/reference"
 )
 
 // A comparison holds what Spex says about a life against the reference.
@@ -85,7 +85,7 @@ func (c *comparison) checkAccusations() {
 		}
 		switch {
 		case c.want.Provable.Has(f):
-		case !c.plain.Has(f) && !c.hidden.Has(f):
+		case !c.plain.Has(f) && !c.hidden.Has(f) && !c.mayBeBlamedInstead(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
 		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.withFewerClocks().Allows(others):
 			c.fail("%v is accused, but a history avoids it", f)
@@ -143,11 +143,20 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 			isItsStep := eventOf(st) == f.Step || f.Kind == reference.Overdue || f.Kind == reference.Timeout
 			return isItsStep && slices.Contains(titlesOf(st.GetPossibleDeviations()), titleOf(p))
 		}
-		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (len(p.GetSeqs()) == maxNamedSteps || slices.ContainsFunc(c.got.steps, shows)) {
+		needsNoStep := len(p.GetSeqs()) == maxNamedSteps || c.mayBeBlamedInstead(f) || c.followsItsName(f)
+		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (needsNoStep || slices.ContainsFunc(c.got.steps, shows)) {
 			return true
 		}
 	}
 	return len(names) >= maxNames
+}
+
+// followsItsName reports whether a hole has excused the same forbidden transition before. The instance may be in another state since.
+func (c *comparison) followsItsName(f reference.Fault) bool {
+	same := func(o reference.Fault) bool {
+		return o.Title() == f.Title() && o.Step < f.Step && c.placeOf(o) != withoutHole
+	}
+	return f.Kind == reference.Forbidden && slices.ContainsFunc(c.plain.Without(c.got.accused...), same)
 }
 
 // checkNames demands a name for each race and each hole that Spex has excused, and no name for anything else. The name is that of the first

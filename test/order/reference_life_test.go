@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/spec"
-	"github.com/spexio/spex/test/order/internal/reference"
 )
 
 // This file is the generator for the reference. It only makes evidence: what that evidence proves is for the reference to say.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/test/order/internal/reference"
+	"github.com/spexio/spex/internal/testkit/reference"
 )
 
 // A scene is a bug or a trouble that the generator plants.

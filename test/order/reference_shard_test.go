@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -19,7 +20,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
-	"github.com/spexio/spex/test/order/internal/reference"
 )
 
 // This file tells a life to real shards, and puts what they say into the words of the reference.

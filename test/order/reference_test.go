@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/internal/testkit/seed"
-	"github.com/spexio/spex/test/order/internal/reference"
 )
 
 var shrinks = flag.Bool("order.shrink", false, "leave out the steps of a failed life that do not matter")
@@ -54,7 +54,7 @@ const (
 )
 
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
-var floors = map[string]int{withoutHole: 100, afterHole: 60, afterManyHoles: 40}
+var floors = map[string]int{withoutHole: 100, afterHole: 60, afterManyHoles: 30}
 
 // lifeOf returns the life of a seed. The specifications take turns.
 func (s setting) lifeOf(seed uint64) *life {

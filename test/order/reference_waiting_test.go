@@ -4,8 +4,8 @@ import (
 	"flag"
 	"slices"
 
+	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/spec"
-	"github.com/spexio/spex/test/order/internal/reference"
 )
 
 // This file has all that the test demands less than the definition does.
