@@ -51,8 +51,12 @@ func (c *comparison) fail(format string, args ...any) {
 }
 
 func (c *comparison) String() string {
+	var named []string
+	for _, p := range c.got.instance.GetPossibleDeviations() {
+		named = append(named, fmt.Sprint(titleOf(p), " for ", p.GetReason(), " at the seqs ", p.GetSeqs()))
+	}
 	return fmt.Sprintf("%s\nplain reading: %v\nprovable: %v\ndoubts: %v\naccused: %v\nnamed: %q\n%v", strings.Join(c.wrong, "\n"),
-		c.plain, c.want.Provable, c.want.Doubts, c.got.accused, titlesOf(c.got.instance.GetPossibleDeviations()), c.life)
+		c.plain, c.want.Provable, c.want.Doubts, c.got.accused, named, c.life)
 }
 
 // shrunk returns the comparison of a life without the steps on which the first disagreement does not depend.

@@ -64,7 +64,7 @@ func (c *comparison) clocksTangleAFault() bool {
 
 // withFewerClocks returns the life with right clocks wherever Spex may miss the order that a wrong clock allows.
 func (c *comparison) withFewerClocks() reference.Life {
-	l, all := c.Life, c.clocksTangleAFault()
+	l, all := c.Life, c.isTangled()
 	l.Steps = slices.Clone(l.Steps)
 	for i, st := range c.Steps {
 		if all || c.isOvertakenTwice(st) {
