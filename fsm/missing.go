@@ -305,13 +305,18 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 		draft, placed := *in, *req
 		draft.missing = in.missing.Without(i)
 		placed.mark(arrivedLate, late)
-		if bases := in.bases(first); len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
+		bases := in.bases(first)
+		if len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
 			first = bases[0].Seq + 1
 		}
 		if res, done = m.joinTwinIn(rec, p, draft, c, &placed, first); done {
 			return res, true
 		}
-		if res, done = m.insertStep(rec, p, draft, c, &placed, first); done {
+		res, done = m.insertStep(rec, p, draft, c, &placed, first)
+		if !done && len(bases) > 1 && m.level >= feature.AfterAllInReach {
+			res, done = m.insertStep(rec, p, draft, c, &placed, bases[1].Seq+1)
+		}
+		if done {
 			return res, true
 		}
 	}

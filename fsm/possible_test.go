@@ -284,3 +284,20 @@ func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
+	const first = "begin; charge t=5s missing=dropped; pause t=10s; wait; resume t=3h1m"
+	const second = "; pause t=3h2m; resume t=3h3m missing=dropped; note t=3h4m; load t=3h5m missing=dropped"
+	playRentals(t, feature.OwnDeadlines, []rentalCase{{"in the same state", "pausing", first + second, "timeout (lacks)", "(lacks) (excused)"}})
+}
+
+func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
+	for age := range 2 * maxSavedApart {
+		r := newRental(t, "plan", feature.AfterAllInReach)
+		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", MaxReplayed-8+age))
+		r.play("charge id=1 t=10s missing=refused; charge t=12s; charge t=13s; charge id=1 t=10s")
+		if got := r.outcome(); got != "" {
+			t.Errorf("after %d further steps: %q", age, got)
+		}
+	}
+}

@@ -228,6 +228,8 @@ const (
 	OwnDeadlines = 12
 	// SameDeadline: a missed deadline is the same fault in two orders, whichever step has opened it.
 	SameDeadline = 12
+	// AfterAllInReach: a step that was missing takes its place also if it pushes the oldest saved state out of reach.
+	AfterAllInReach = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -6,3 +6,5 @@ transitions:
   - [paused, edit, paused]
   - [paused, resume, active]
   - [paused, archive, archived]
+  - {action: note, in: any}
+timeouts: {paused: 2h}
