@@ -264,7 +264,7 @@ func (s *clientScene) refusal() {
 	d.do("step", "good", "pay")
 	d.flush()
 	d.do("step", "bad", "ship")
-	s.wantIn(d.do("verify", "bad", ""), "a step is missing")
+	s.wantIn(d.do("verify", "bad", ""), "It lacks ")
 	s.wantSteps("bad", "ship")
 	s.wantSteps("good", "pay")
 }

@@ -55,7 +55,7 @@ func TestDevChecksACommand(t *testing.T) {
 			leave '{"id":"a","action":"pay"}' 2.steps`, 0, "with a missing step"},
 		{"a handover between two files", "", `"$0" instance init sale a; now=$(date -u +%FT%TZ);
 			leave '{"id":"a","action":"ship","event_time":"'$now'"}' 1.steps;
-			leave '{"id":"a","action":"pay","event_time":"'$now'"}' 2.steps`, 0, "unknown order"},
+			leave '{"id":"a","action":"pay","event_time":"'$now'"}' 2.steps`, 0, "1 possible deviation"},
 		{"dropped steps", "--fail-on-unchecked -o json", paid + `leave '{"run":1,"count":3}'`, 1, "dropped 3 steps"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

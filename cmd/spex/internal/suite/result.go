@@ -49,7 +49,11 @@ type findingJSON struct {
 // asPossible gives the finding of a line the name of its possible deviation, and adds what the ended node can no longer tell.
 func (f *findingJSON) asPossible(b *spexv1.BlindSpot) {
 	f.Possible = new(view.PossibleToJSON(b.GetPossible()))
-	f.Name = fmt.Sprintf("%s (%s)", f.Possible.Caption(), b.GetKind())
+	doubt := f.Possible.Reason
+	if b.GetKind() == triage.LacksStep { // one line has all reasons for which steps are missing
+		doubt = b.GetKind()
+	}
+	f.Name = fmt.Sprintf("%s (%s)", f.Possible.Caption(), doubt)
 	if example := b.GetExample().GetInstance(); example != "" {
 		f.Text += fmt.Sprintf(" The last one is %q.", example)
 	}

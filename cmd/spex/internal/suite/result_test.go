@@ -12,17 +12,19 @@ import (
 )
 
 func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
-	line := func(kind, title string) *spexv1.BlindSpot {
+	line := func(kind, reason, title string) *spexv1.BlindSpot {
 		return &spexv1.BlindSpot{
 			Kind: kind, Spec: "plan", Text: "About " + title + ".", Example: &spexv1.Occurrence{Instance: "p-7"},
-			Possible: &client.PossibleDeviation{Title: title, Remedy: "Send versions."},
+			Possible: &client.PossibleDeviation{Title: title, Reason: reason, Remedy: "Send versions."},
 		}
 	}
 	all := []standing{{namespace: "default", list: &spexv1.ListDeviationsResponse{
 		Summary: &spexv1.DeviationSummary{Possible: 3}, Checked: []*spexv1.Checked{{Spec: "plan", Steps: 9}},
-		BlindSpots: []*spexv1.BlindSpot{line(triage.OrderUnknown, "bill"), line(triage.OrderUnknown, "renew"), line(triage.LacksStep, "bill")},
+		BlindSpots: []*spexv1.BlindSpot{
+			line(triage.OrderUnknown, "close_steps", "bill"), line(triage.OrderUnknown, "clocks", "bill"), line(triage.LacksStep, "dropped", "bill"),
+		},
 	}}}
-	names := []string{"possible deviation: bill (order_unknown)", "possible deviation: renew (order_unknown)", "possible deviation: bill (lacks_step)"}
+	names := []string{"possible deviation: bill (close_steps)", "possible deviation: bill (clocks)", "possible deviation: bill (lacks_step)"}
 	for _, strict := range []bool{false, true} {
 		o := Options{gates: view.Gates{Deviation: true, Unchecked: strict}}
 		result := resultJSON{Findings: o.judge(all)}
