@@ -52,7 +52,7 @@ func TestDevChecksACommand(t *testing.T) {
 			SPEX_QUEUE_DIR=own; leave '{"id":"a","action":"pay"}'`, 1, `Action "pay"`},
 		{"a held step", "", paid + `leave '{"id":"b","action":"pay","after":["x"]}'`, 1, "held"},
 		{"the name of a dropped step", "", paid + `leave '{"id":"a","action":"refund"}' 1.missing;
-			leave '{"id":"a","action":"pay"}' 2.steps`, 0, "with a missing step"},
+			leave '{"id":"a","action":"pay"}' 2.steps`, 0, "A step that could explain it was dropped"},
 		{"a handover between two files", "", `"$0" instance init sale a; now=$(date -u +%FT%TZ);
 			leave '{"id":"a","action":"ship","event_time":"'$now'"}' 1.steps;
 			leave '{"id":"a","action":"pay","event_time":"'$now'"}' 2.steps`, 0, "1 possible deviation"},
