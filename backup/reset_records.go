@@ -25,6 +25,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"LostStepRecord":    {"time", "lost_time"},
 	"MissingStep":       {"from", "until"},
 	"ModelEvent":        {"time", "first_time"},
+	"OrderRecord":       {"exact_since"},
 	"OverflowRecord":    {"last_stored_time"},
 	"PositionRecord":    {"time"},
 	"RareEvidence":      {"entered", "progressed", "revised_time"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -136,7 +137,8 @@ func (l *life) holdings(namespaces ...string) map[string]string {
 		for _, d := range list.GetList() {
 			all[namespace+" "+d.GetId()] = fmt.Sprintln(d.GetSpec(), d.GetKind(), d.GetCount())
 		}
-		for _, b := range list.GetBlindSpots() {
+		// Like a deviation, a possible one counts in every state. A reset of the time can date it before the version that allows it.
+		for _, b := range slices.Concat(list.GetBlindSpots(), triage.PossibleDeviations(list.GetMarkedBlindSpots())) {
 			if namespace == audited.namespace && b.GetCount() > 0 && b.GetKind() != triage.Restored { // a restore adds that line
 				all[b.GetKind()+" "+b.GetId()] = fmt.Sprint(b.GetCount())
 			}

@@ -90,7 +90,7 @@ func placedTimesSession(s session) {
 	s.bills("", everyBill, "a charge 50 1000", "a close 0 2000", "a credit 1 1500")
 	s.says("ingest m.yaml --fail-on-deviation --fail-on-unchecked", 0, "steps 3 (2 taken, 1 began)")
 	s.bills("", everyBill, "b charge 50 1000", "b credit 1 1200", "b close 0 1100")
-	s.says("ingest m.yaml", 0, "No deviations", "1 instance with steps in an unknown order")
+	s.says("ingest m.yaml", 0, "No deviations", "1 possible deviation", "set clock_skew in the mapping")
 	s.bills("", everyBill, "c charge 50 1000", "c credit 1 2000", "c close 0 1100")
 	s.says("ingest m.yaml", 0, "forbidden: closed --[credit]->")
 }

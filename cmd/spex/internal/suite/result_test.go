@@ -39,7 +39,7 @@ func TestEachPossibleDeviationIsAFindingWithItsOwnName(t *testing.T) {
 		}
 		var text strings.Builder
 		o.drawing(all)(&text, cli.Painter{})
-		if got := text.String(); !strings.Contains(got, "\nrenew ") || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
+		if got := text.String(); strings.Count(got, "\nbill ") != len(names) || strings.Contains(got, "without --fail-on-unchecked: 3 possible deviations") == strict {
 			t.Errorf("strict %t:\n%s", strict, got)
 		}
 	}
