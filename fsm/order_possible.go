@@ -26,6 +26,11 @@ type avoided struct {
 	passed uint64
 }
 
+// strays reports whether the fault is a forbidden step that changes the state.
+func (f avoided) strays() bool {
+	return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
+}
+
 // nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
 func (o *orderSearch) nameAvoided(plain orderSearch) {
 	if o.best == plain.best {
@@ -51,7 +56,7 @@ func withPossible(old *statev1.Possibilities, d *possible.Deviation) *statev1.Po
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names.
 func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
-	var leading, moved []avoided
+	var before, leading, moved []avoided // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
 			r = o.replay(plain.steps, list)
@@ -61,19 +66,31 @@ func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 			place++
 		}
 		faults := o.avoidedIn(r, list[place], goal[place])
-		if len(leading) > 0 && indexOfFault(faults, leading[len(leading)-1]) >= 0 { // the last move has mended another race than this fault's
+		persists := len(leading) > 0 && indexOfFault(faults, leading[len(leading)-1]) >= 0
+		if persists { // the move was for another race, if any
 			found = withAvoided(found, moved)
+		}
+		revealing := mended == 0 || !persists && slices.ContainsFunc(leading, avoided.strays)
+		if !revealing { // a new fault is only one of the way
+			faults = slices.DeleteFunc(faults, func(f avoided) bool { return indexOfFault(before, f) < 0 })
 		}
 		renewCauses(found, faults)
 		if mended == maxMended || onlyKnownRules(faults, found) {
 			return withAvoided(found, faults)
 		}
-		leading = untilWrongState(faults, &r.rec.live.history)
+		before, leading = faults, untilWrongState(faults, &r.rec.live.history)
 		found = withAvoided(found, leading)
 		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoided) bool { return f.seq != o.steps[goal[place]].Seq })
 		list = moveTo(list, goal[place], place)
 	}
 	return found
+}
+
+// losesAName reports whether a replay would end a possible deviation only because the present version lacks its rule, as during a rollout.
+func (o *orderSearch) losesAName() bool {
+	return slices.ContainsFunc(o.rec.live.unproved(), func(d *possible.Deviation) bool {
+		return d.Rule != "" && possible.Newest(d) > o.base.Seq && o.p.ruleSet.Index(d.Rule) < 0
+	})
 }
 
 // arrangement returns the indexes of the steps in the order of a replay.
@@ -155,9 +172,7 @@ func untilWrongState(faults []avoided, h *history) []avoided {
 	}
 	list := slices.Clone(faults)
 	slices.SortStableFunc(list, func(a, b avoided) int { return cmp.Compare(place(a), place(b)) })
-	strays := slices.IndexFunc(list, func(f avoided) bool {
-		return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
-	})
+	strays := slices.IndexFunc(list, avoided.strays)
 	if strays < 0 {
 		return list
 	}

@@ -97,7 +97,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	}
 	s.expireLike(o.old, p, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.rules, d) != nil })
 	mayDiffer := base.Seq < was.migrated || s.wasSetBack(was, base.Seq+1)
-	if mayDiffer && !o.reproduces() {
+	if mayDiffer && (!o.reproduces() || o.losesAName()) {
 		return nil
 	}
 	o.events = draft.eventsAfter(base.Seq, s.entry.level)

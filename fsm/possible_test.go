@@ -82,6 +82,8 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"a rule", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a", `rule "covered" is broken` + closely},
 		{"beside a deadline that every order misses", "rental", "; pay t=5s; return t=10.101s by=b; lend t=10.103s by=a; lend t=10.6s by=a; wait",
 			"back; paid --[return]-> paid" + closely},
+		{"a rule that the next version lacks", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a; migrate lenient; close t=20s by=a; insure t=20.01s by=b",
+			`close; rule "covered" is broken` + closely},
 		{"a deadline", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a; wait", `rule "soon" is overdue` + closely},
 
 		{"a missing step", "rental", "; pay t=10s missing=refused; close t=20s", "new --[close]-> closed (refused)"},
