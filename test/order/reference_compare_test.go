@@ -35,9 +35,6 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c.checkNames()
 	c.checkCounts()
 	seen["lives"]++
-	if c.tangled {
-		seen[bursts]++
-	}
 	if c.isTangled() {
 		seen["tangled lives"]++
 	}
@@ -94,8 +91,6 @@ func (c *comparison) checkAccusations() {
 		case c.want.Provable.Has(f):
 		case !c.plain.Has(f) && !c.hidden.Has(f) && !c.mayBeBlamedInstead(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case c.mayExhaustTheSearch(f) && c.withFewerClocks().Allows(others):
-			c.seen[exhausted]++
 		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.withFewerClocks().Allows(others):
 			c.fail("%v is accused, but a history avoids it", f)
 		}

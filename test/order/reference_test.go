@@ -89,9 +89,6 @@ func TestVerdictsFollowTheDefinition(t *testing.T) {
 
 // checkShares checks the floors. The default seed must also meet each scene.
 func checkShares(t *testing.T, seen coverage) {
-	if maxExhausted*seen[exhausted] > seen[bursts] && (seed.IsDefault() || long.Pick(false, true)) {
-		t.Errorf("%d %s of %d %s", seen[exhausted], exhausted, seen[bursts], bursts)
-	}
 	for place, floor := range floors {
 		found, provable := seen["found "+place], seen["provable "+place]
 		t.Logf("%d of %d provable faults %s are deviations", found, provable, place)

@@ -15,7 +15,7 @@ var playsWaiting = flag.Bool("order.waiting", false, "also play the settings tha
 // waiting says for what each weaker demand waits. A setting that waits is played only with -order.waiting.
 var waiting = []struct{ waitsFor, setting, meanwhile string }{
 	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy"},
-	{waitsFor: "a search that finds the correct order of several close steps for any rule", setting: "hard-bursts", meanwhile: "bursts have simple rules; see isTangled and mayExhaustTheSearch"},
+	{waitsFor: "a search that finds the correct order of several close steps for any rule", setting: "hard-bursts", meanwhile: "bursts have simple rules; see isTangled"},
 	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see isTangled and withFewerClocks"},
 	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
 	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
@@ -32,17 +32,6 @@ func isOff(s setting) bool {
 		}
 	}
 	return false
-}
-
-// What is counted for the limit of the search for rules. At most one burst of maxExhausted may end in such an accusation.
-const (
-	bursts, exhausted = "lives with bursts", "avoidable broken rules in bursts"
-	maxExhausted      = 50
-)
-
-// mayExhaustTheSearch reports whether Spex may try too few orders to avoid a fault: it is a broken rule in a burst.
-func (c *comparison) mayExhaustTheSearch(f reference.Fault) bool {
-	return c.tangled && f.Kind == reference.Broken && c.plain.Has(f)
 }
 
 // hasManyHoles reports whether the last mark of an instance stands for several steps.
