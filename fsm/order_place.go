@@ -177,7 +177,11 @@ func (s *judge) mayPrecedeFault(rec *record, p *specState, c *statev1.Step, next
 		}
 		overtook := st.untimed() && st.time > when.Time
 		faulty := p.atFault(st) || in.trail.provedBy(seq) != nil
-		if faulty && st.t.Action != c.GetAction() && (overtook || !st.is(movable) && st.isCloseTo(next, s.closeness(p, in))) {
+		if !faulty || st.t.Action == c.GetAction() {
+			continue
+		}
+		closeAndFixed := !st.is(movable) && st.isCloseTo(next, s.closeness(p, in))
+		if overtook || closeAndFixed {
 			progress := p.table().Targets(in.state, c.GetAction())
 			return len(progress) == 0 || slices.Contains(progress, in.state)
 		}
