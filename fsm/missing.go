@@ -102,7 +102,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	var v *revision
 	inReach := in.migrated < first && !x.anyForgotten(missing) // a replay knows only the present version and the history
 	if inReach && first <= in.seq && m.moves(p, in) {
-		v = m.revise(rec, p, &draft, first)
+		v = m.revise(rec, p, &draft, in.firstPlace(first))
 	}
 	in.missing = draft.missing
 	switch {
@@ -305,16 +305,17 @@ func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *r
 		draft, placed := *in, *req
 		draft.missing = in.missing.Without(i)
 		placed.mark(arrivedLate, late)
-		bases := in.bases(first)
+		before := reach{lowest: first, place: in.firstPlace(first)}
+		bases := in.bases(before.place)
 		if len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
-			first = bases[0].Seq + 1
+			before = reachAfter(bases[0])
 		}
-		if res, done = m.joinTwinIn(rec, p, draft, c, &placed, first); done {
+		if res, done = m.joinTwinIn(rec, p, draft, c, &placed, before.place); done {
 			return res, true
 		}
-		res, done = m.insertStep(rec, p, draft, c, &placed, first)
+		res, done = m.insertStep(rec, p, draft, c, &placed, before)
 		if !done && len(bases) > 1 && m.level >= feature.AfterAllInReach {
-			res, done = m.insertStep(rec, p, draft, c, &placed, bases[1].Seq+1)
+			res, done = m.insertStep(rec, p, draft, c, &placed, reachAfter(bases[1]))
 		}
 		if done {
 			return res, true

@@ -8,7 +8,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -99,7 +98,7 @@ func (s *Shard) placeStep(rec *record, p *specState, c *statev1.Step, req *reque
 		req.editRare().ToleranceNanos = maxTime
 	}
 	if replays {
-		if res, done = s.insertStep(rec, p, *in, c, req, reach.lowest); done {
+		if res, done = s.insertStep(rec, p, *in, c, req, reach); done {
 			return res, true
 		}
 	}
@@ -189,60 +188,10 @@ func (s *judge) mayPrecedeFault(rec *record, p *specState, c *statev1.Step, next
 	return false
 }
 
-// reach says which steps of a history a new step comes before.
-type reach struct {
-	// lowest is the lowest sequence number among those steps and the ones after them; 0 if the new step happened last.
-	lowest uint64
-	// notAfter is the highest timeline.Step.NotAfter among those steps.
-	notAfter int64
-	// newest is the flag for the new step.
-	newest bool
-	// suspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
-	// wrong by any amount then.
-	suspect bool
-}
-
-// reachOf walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
-// adoption stays first like any other beginning.
-func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, afterAdoption bool, level uint32) (r reach) {
-	h, lowest := &in.history, next.Seq
-	r.newest = len(req.missing) == 0
-	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
-		st := h.at(seq)
-		begins, untimed := seq == 1 && (st.kind != stepAdopted || afterAdoption), st.happened() == 0 && !st.is(movable)
-		if (begins || untimed) && r.lowest != 0 && !st.is(guessed) {
-			r.suspect = r.suspect || st.when(seq, 0).NotAfter > next.Time+tolerance
-		}
-		if begins { // nothing comes before the beginning
-			break
-		}
-		lowest = min(lowest, seq)
-		if untimed || st.belongsToNext(level) {
-			continue
-		}
-		old := st.when(seq, tolerance)
-		earlier := old.Time <= next.Time
-		if next.Follows(&old, true) {
-			r.newest = r.newest && earlier && st.is(newest)
-			break
-		}
-		if !earlier || old.Follows(next, false) || st.waitedFor(req.id) {
-			r.lowest, r.notAfter, r.newest = lowest, max(r.notAfter, old.NotAfter), false
-		} else if st.is(newest) && !req.overtaken && !next.OnlyByVersion {
-			break
-		}
-		if next.OnlyByVersion && old.Follows(next, false) { // no tolerance explains a higher version
-			r.notAfter = maxTime
-		}
-		r.newest = r.newest && len(st.rare.GetMissingCauses()) == 0
-	}
-	return r
-}
-
-// insertStep gives a late step its place before the step lowest, in a copy of its instance. done is false if that is out of reach.
-func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
+// insertStep gives a late step its place before some steps, in a copy of its instance. done is false if that is out of reach.
+func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1.Step, req *request, before reach) (res Result, done bool) {
 	seq := draft.seq + 1
-	for effect := lowest; effect < seq; effect++ {
+	for effect := before.lowest; effect < seq; effect++ {
 		if draft.history.has(effect) && draft.history.at(effect).waitedFor(req.id) {
 			st := *draft.history.at(effect)
 			rare := st.editRare()
@@ -251,7 +200,7 @@ func (s *Shard) insertStep(rec *record, p *specState, draft instance, c *statev1
 		}
 	}
 	draft.addUnjudged(s.askedStep(p, rec.live, c, req), historyLimit(p.definition))
-	v := s.revise(rec, p, &draft, lowest)
+	v := s.revise(rec, p, &draft, before.place)
 	switch {
 	case v == nil:
 		return res, false
@@ -383,77 +332,4 @@ func (s *Shard) passedOver(rec *record, c *statev1.Step) bool {
 	}
 	// A record without an action that found the instance in its state has left no step, which this one would need after it.
 	return (reaches || o.GetReading() != nil) && (hasNext || c.GetAction() != "")
-}
-
-// reconsider judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
-// It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []uint64) {
-	in := rec.live
-	if !s.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
-		return nil
-	}
-	lowest := in.firstThatMayFollow()
-	if s.level >= feature.Reconsider {
-		lowest = min(lowest, in.firstThatMayBeMet())
-	}
-	if s.level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p, in)))
-	}
-	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
-	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {
-		return nil
-	}
-	draft := *in
-	v := s.revise(rec, p, &draft, lowest)
-	if v == nil || v.refused != nil || v.sameOrder() {
-		return nil
-	}
-	return s.adopt(rec, v)
-}
-
-// firstThatMayBeMet returns the first step that had missed a deadline in another order, if the step that arrived last is in time for
-// that deadline. The deadline may have been all that spoke against the other order. Without such a step, it returns the last one.
-func (in *instance) firstThatMayBeMet() uint64 {
-	h, first := &in.history, in.seq
-	happened := time.Unix(0, h.at(in.seq).when(0, 0).Time)
-	inTime := func(f *typesv1.Finding) bool {
-		byOrder := f.Revised || f.Withdrawn && in.orderUnknown
-		return byOrder && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
-	}
-	for seq := in.seq - 1; h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		st := h.at(seq)
-		if !st.passable() {
-			break
-		}
-		if slices.ContainsFunc(st.findings.List(), inTime) {
-			first = seq
-		}
-	}
-	return first
-}
-
-// hasLateStep reports whether one of the steps that can be judged again has arrived late.
-func (in *instance) hasLateStep() bool {
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		if st := in.history.at(seq); st.is(arrivedLate|toldTwice) || !st.is(movable) {
-			return st.is(movable)
-		}
-	}
-	return false
-}
-
-// faultyMoment reports whether the latest step belongs to a transaction with several steps, of which one is at fault.
-func (p *specState) faultyMoment(in *instance) bool {
-	h := &in.history
-	last, steps, faulty := h.at(in.latest()), 0, false
-	for seq := in.latest(); h.has(seq) && steps < MaxReplayed && last.sameMoment(h.at(seq)); seq = h.before(seq) {
-		steps++
-		faulty = faulty || p.atFault(h.at(seq))
-	}
-	return steps > 1 && faulty
-}
-
-// keepsState reports whether a step leaves its instance in its state, wherever that is.
-func (p *specState) keepsState(asked model.Transition) bool {
-	return asked.Action != "" && p.table().OnlyStays(asked.Action) && asked.To == asked.From
 }

@@ -121,8 +121,16 @@ func (in *instance) resume(p *specState, from *statev1.SavedState) {
 	in.saved = slices.Clip(in.saved[:slices.Index(in.saved, from)+1])
 }
 
-// bases returns the states from which the steps from seq on can be judged again, the oldest first.
-func (in *instance) bases(seq uint64) (list []*statev1.SavedState) {
+// reachAfter returns the reach of all steps after a saved state.
+func reachAfter(base *statev1.SavedState) reach {
+	return reach{lowest: firstAfter(base), place: base.Seq + 1}
+}
+
+// firstAfter returns the lowest sequence number among the steps after a saved state.
+func firstAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
+
+// bases returns the states from which the steps from a place on can be judged again, the oldest first.
+func (in *instance) bases(place uint64) (list []*statev1.SavedState) {
 	floor := in.seq
 	for in.history.has(floor) && in.history.at(floor).passable() && in.seq-floor <= MaxReplayed {
 		if in.history.at(floor).shift == unplaced { // a replay before feature.LoneMissed has lost it
@@ -134,7 +142,7 @@ func (in *instance) bases(seq uint64) (list []*statev1.SavedState) {
 		list = append(list, beforeAll)
 	}
 	for _, saved := range in.saved {
-		if floor <= saved.Seq && saved.Seq < seq {
+		if floor <= saved.Seq && saved.Seq < place {
 			list = append(list, saved)
 		}
 	}

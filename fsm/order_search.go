@@ -28,9 +28,9 @@ type revision struct {
 	missing string
 }
 
-// revise judges a draft of an instance, in which the steps from lowest on may have other places. It returns nil if it cannot.
-func (s *judge) revise(rec *record, p *specState, draft *instance, lowest uint64) *revision {
-	bases := draft.bases(lowest)
+// revise judges a draft of an instance, in which the steps from a place on may have other places. It returns nil if it cannot.
+func (s *judge) revise(rec *record, p *specState, draft *instance, place uint64) *revision {
+	bases := draft.bases(place)
 	if len(bases) == 0 {
 		return nil
 	}

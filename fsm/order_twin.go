@@ -27,8 +27,8 @@ func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *reques
 	return s.joinTwinIn(rec, p, *in, c, req, in.seq)
 }
 
-// joinTwinIn is joinTwin for a request that begins nothing, and for a draft that differs from the instance from the step lowest on.
-func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1.Step, req *request, lowest uint64) (res Result, done bool) {
+// joinTwinIn is joinTwin for a request that begins nothing, and for a draft that differs from the instance from a place on.
+func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1.Step, req *request, place uint64) (res Result, done bool) {
 	in := rec.live
 	before := in.lastWithEvidence()
 	req.mark(mixed, before != nil && (before.is(mixed) || before.is(ofSource) != req.is(ofSource)))
@@ -49,7 +49,7 @@ func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1
 	}
 	revised := draft // only this copy goes to the heap, so a step without a twin allocates none
 	revised.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
-	v := s.revise(rec, p, &revised, min(seq, lowest))
+	v := s.revise(rec, p, &revised, min(in.firstPlace(seq), place))
 	if v == nil || v.refused != nil {
 		return s.noteTwin(rec, p, c, req, seq), true
 	}

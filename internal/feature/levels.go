@@ -228,6 +228,10 @@ const (
 	OwnDeadlines = 12
 	// SameDeadline: a missed deadline is the same fault in two orders, whichever step has opened it.
 	SameDeadline = 12
+	// Search: one search looks for another order step by step, and leaves a possible deviation if it gives up.
+	Search = 12
+	// Overlap: a saved state is that at a place, also if late steps overlap there.
+	Overlap = 12
 	// AfterAllInReach: a step that was missing takes its place also if it pushes the oldest saved state out of reach.
 	AfterAllInReach = 12
 )

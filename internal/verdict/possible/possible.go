@@ -22,11 +22,12 @@ const (
 	TwoReporters = "two_reporters"
 	Clocks       = "clocks"
 	SourceClock  = "source_clock"
+	SearchLimit  = "search_limit"
 )
 
 // orderReasons has these reasons. Each has its own remedy, and so its own key, whose cause is its place here from 1 on. The reasons of
 // missing steps share the cause 0, since an instance may have several of them for one fault.
-var orderReasons = []string{CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock}
+var orderReasons = []string{CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit}
 
 const (
 	// MaxNames bounds the names of an instance. Further possible deviations share one without a name.

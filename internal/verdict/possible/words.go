@@ -31,6 +31,10 @@ var orderWords = map[string]struct{ why, remedy string }{
 		"The steps are correct in the order of their arrival, and the times of a source may be wrong by its clock_skew, by default 5 minutes.",
 		"To decide it, set clock_skew in the mapping to how far its times may be wrong.",
 	},
+	SearchLimit: {
+		"Many steps may have had another order, and Spex has given up the search for a correct one.",
+		"To decide it, send the row's version with each step.",
+	},
 }
 
 // InWords returns a copy of a named possible deviation of a specification, with the fields that are not stored.

@@ -16,7 +16,7 @@ type PossibleJSON struct {
 	Kind       string          `json:"kind"`           // `deviation`, `rule_broken`, `rule_overdue` or `timeout`; empty for those that had no room for a name
 	Transition *TransitionJSON `json:"transition"`     // null for a rule; for a timeout, it has only `from`
 	Rule       string          `json:"rule"`           // empty unless it is about a rule
-	Reason     string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, or the reason of a missing step
+	Reason     string          `json:"reason"`         // `close_steps`, `same_version`, `two_reporters`, `clocks`, `source_clock`, `search_limit`, or the reason of a missing step
 	Why        string          `json:"why"`            // why it is not proved, in a sentence
 	Remedy     string          `json:"remedy"`         // what would decide it
 	Seqs       []uint64        `json:"seqs,omitempty"` // only for an instance: the first step at fault, and the newest ones

@@ -4254,7 +4254,9 @@ type RareEvidence struct {
 	Entered    int64 `protobuf:"varint,15,opt,name=entered,proto3" json:"entered,omitempty"`
 	Progressed int64 `protobuf:"varint,16,opt,name=progressed,proto3" json:"progressed,omitempty"`
 	// The step is dated before the beginning of its instance. From feature level 11 on.
-	Misdated      bool `protobuf:"varint,17,opt,name=misdated,proto3" json:"misdated,omitempty"`
+	Misdated bool `protobuf:"varint,17,opt,name=misdated,proto3" json:"misdated,omitempty"`
+	// The faults of the step about which a search for another order has given up. From feature level 12 on.
+	Undecided     []*UndecidedFault `protobuf:"bytes,18,rep,name=undecided,proto3" json:"undecided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4408,6 +4410,66 @@ func (x *RareEvidence) GetMisdated() bool {
 	return false
 }
 
+func (x *RareEvidence) GetUndecided() []*UndecidedFault {
+	if x != nil {
+		return x.Undecided
+	}
+	return nil
+}
+
+// UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
+type UndecidedFault struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          v1.ReportKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
+	Rule          string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndecidedFault) Reset() {
+	*x = UndecidedFault{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndecidedFault) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndecidedFault) ProtoMessage() {}
+
+func (x *UndecidedFault) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndecidedFault.ProtoReflect.Descriptor instead.
+func (*UndecidedFault) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *UndecidedFault) GetKind() v1.ReportKind {
+	if x != nil {
+		return x.Kind
+	}
+	return v1.ReportKind(0)
+}
+
+func (x *UndecidedFault) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
 // OrderRecord is what an instance needs to give a late step its place.
 type OrderRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4420,14 +4482,16 @@ type OrderRecord struct {
 	// From feature level 11 on.
 	Possible *Possibilities `protobuf:"bytes,4,opt,name=possible,proto3" json:"possible,omitempty"`
 	// When the instance was last migrated from approximate event times to exact ones, in Unix nanoseconds. From feature level 12 on.
-	ExactSince    int64 `protobuf:"varint,5,opt,name=exact_since,json=exactSince,proto3" json:"exact_since,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExactSince int64 `protobuf:"varint,5,opt,name=exact_since,json=exactSince,proto3" json:"exact_since,omitempty"`
+	// The sequence number by which further steps have paid for the long searches so far. From feature level 12 on.
+	SearchesPaidAt uint64 `protobuf:"varint,6,opt,name=searches_paid_at,json=searchesPaidAt,proto3" json:"searches_paid_at,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *OrderRecord) Reset() {
 	*x = OrderRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4439,7 +4503,7 @@ func (x *OrderRecord) String() string {
 func (*OrderRecord) ProtoMessage() {}
 
 func (x *OrderRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4452,7 +4516,7 @@ func (x *OrderRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
 func (*OrderRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *OrderRecord) GetBehind() uint64 {
@@ -4490,6 +4554,13 @@ func (x *OrderRecord) GetExactSince() int64 {
 	return 0
 }
 
+func (x *OrderRecord) GetSearchesPaidAt() uint64 {
+	if x != nil {
+		return x.SearchesPaidAt
+	}
+	return 0
+}
+
 // MissingStep is the mark for a step that has happened, and is in no history. Times are Unix nanoseconds.
 type MissingStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4521,7 +4592,7 @@ type MissingStep struct {
 
 func (x *MissingStep) Reset() {
 	*x = MissingStep{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4604,7 @@ func (x *MissingStep) String() string {
 func (*MissingStep) ProtoMessage() {}
 
 func (x *MissingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4617,7 @@ func (x *MissingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
 func (*MissingStep) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MissingStep) GetActions() []string {
@@ -4654,7 +4725,7 @@ type Possibilities struct {
 
 func (x *Possibilities) Reset() {
 	*x = Possibilities{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4666,7 +4737,7 @@ func (x *Possibilities) String() string {
 func (*Possibilities) ProtoMessage() {}
 
 func (x *Possibilities) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4679,7 +4750,7 @@ func (x *Possibilities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Possibilities.ProtoReflect.Descriptor instead.
 func (*Possibilities) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Possibilities) GetStates() []string {
@@ -4724,7 +4795,7 @@ func (x *Possibilities) GetResynced() bool {
 	return false
 }
 
-// SavedState is an instance as it was after its steps up to seq. All of those happened before all later ones.
+// SavedState is an instance as it was after its steps up to the place seq.
 type SavedState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -4741,13 +4812,16 @@ type SavedState struct {
 	FrontierFrom     uint64                `protobuf:"varint,10,opt,name=frontier_from,json=frontierFrom,proto3" json:"frontier_from,omitempty"`
 	RunViolations    []*RunViolationRecord `protobuf:"bytes,11,rep,name=run_violations,json=runViolations,proto3" json:"run_violations,omitempty"`
 	Possible         *Possibilities        `protobuf:"bytes,12,opt,name=possible,proto3" json:"possible,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Not 0 if a step after the state has arrived before a step in it: seq + 1, less the lowest sequence number of such a step. From
+	// feature level 12 on.
+	Overlap       uint64 `protobuf:"varint,13,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4833,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +4846,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -4859,6 +4933,13 @@ func (x *SavedState) GetPossible() *Possibilities {
 	return nil
 }
 
+func (x *SavedState) GetOverlap() uint64 {
+	if x != nil {
+		return x.Overlap
+	}
+	return 0
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -4868,7 +4949,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +4961,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +4974,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -4925,7 +5006,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4937,7 +5018,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4950,7 +5031,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -5046,7 +5127,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5139,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5152,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -5102,7 +5183,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5114,7 +5195,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5127,7 +5208,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -5204,7 +5285,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5216,7 +5297,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5229,7 +5310,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -5260,7 +5341,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5353,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5366,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -5361,7 +5442,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +5454,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +5467,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -5567,7 +5648,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5660,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5673,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -5661,7 +5742,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5754,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5767,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -5804,7 +5885,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5816,7 +5897,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5829,7 +5910,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -5907,7 +5988,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +6000,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6013,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6030,7 +6111,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6123,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6136,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -6084,7 +6165,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6177,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6190,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -6138,7 +6219,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6231,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6244,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -6192,7 +6273,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6285,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6298,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -6654,7 +6735,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xdd\x04\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\x9a\x05\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -6677,14 +6758,19 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"progressed\x18\x10 \x01(\x03R\n" +
 	"progressed\x12\x1a\n" +
-	"\bmisdated\x18\x11 \x01(\bR\bmisdated\"\xcb\x01\n" +
+	"\bmisdated\x18\x11 \x01(\bR\bmisdated\x12;\n" +
+	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\"S\n" +
+	"\x0eUndecidedFault\x12-\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\"\xf5\x01\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
 	"\x05saved\x18\x03 \x03(\v2\x19.spex.state.v1.SavedStateR\x05saved\x128\n" +
 	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\x12\x1f\n" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
-	"exactSince\"\xc2\x02\n" +
+	"exactSince\x12(\n" +
+	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\"\xc2\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -6710,7 +6796,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"deviations\x18\x05 \x03(\v2 .spex.types.v1.PossibleDeviationR\n" +
 	"deviations\x12\x1a\n" +
-	"\bresynced\x18\x06 \x01(\bR\bresynced\"\xd5\x03\n" +
+	"\bresynced\x18\x06 \x01(\bR\bresynced\"\xef\x03\n" +
 	"\n" +
 	"SavedState\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
@@ -6725,7 +6811,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rfrontier_from\x18\n" +
 	" \x01(\x04R\ffrontierFrom\x12H\n" +
 	"\x0erun_violations\x18\v \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x128\n" +
-	"\bpossible\x18\f \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\"@\n" +
+	"\bpossible\x18\f \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\x12\x18\n" +
+	"\aoverlap\x18\r \x01(\x04R\aoverlap\"@\n" +
 	"\rHistoryRecord\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xf1\x02\n" +
 	"\n" +
@@ -6875,7 +6962,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -6912,70 +6999,71 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*RunViolationRecord)(nil),   // 32: spex.state.v1.RunViolationRecord
 	(*StepRecord)(nil),           // 33: spex.state.v1.StepRecord
 	(*RareEvidence)(nil),         // 34: spex.state.v1.RareEvidence
-	(*OrderRecord)(nil),          // 35: spex.state.v1.OrderRecord
-	(*MissingStep)(nil),          // 36: spex.state.v1.MissingStep
-	(*Possibilities)(nil),        // 37: spex.state.v1.Possibilities
-	(*SavedState)(nil),           // 38: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),        // 39: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),           // 40: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),         // 41: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),       // 42: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),           // 43: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),       // 44: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),         // 45: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),    // 46: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),   // 47: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),         // 48: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),           // 49: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),      // 50: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),      // 51: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),       // 52: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),       // 53: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),           // 54: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 55: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 56: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 57: spex.state.v1.Token
-	(*Change)(nil),               // 58: spex.state.v1.Change
-	(*Note)(nil),                 // 59: spex.state.v1.Note
-	(*Decision)(nil),             // 60: spex.state.v1.Decision
-	(*Watermark)(nil),            // 61: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 62: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 63: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 64: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 65: spex.types.v1.Transition
-	(*RunCount)(nil),             // 66: spex.state.v1.RunCount
-	(*Restore)(nil),              // 67: spex.state.v1.Restore
-	(*Split)(nil),                // 68: spex.state.v1.Split
-	(*SlotRange)(nil),            // 69: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 70: spex.state.v1.Settings
-	(*Backup)(nil),               // 71: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 72: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 73: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 74: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 75: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil),  // 76: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 77: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 78: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 79: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 80: spex.types.v1.Consequences
-	(*Key)(nil),                  // 81: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 82: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 83: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 84: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 85: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 86: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 87: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 88: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 89: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 90: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 91: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 92: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 93: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 94: spex.types.v1.Effect
-	(*Step)(nil),                 // 95: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 96: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 97: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 98: spex.state.v1.Erasure
+	(*UndecidedFault)(nil),       // 35: spex.state.v1.UndecidedFault
+	(*OrderRecord)(nil),          // 36: spex.state.v1.OrderRecord
+	(*MissingStep)(nil),          // 37: spex.state.v1.MissingStep
+	(*Possibilities)(nil),        // 38: spex.state.v1.Possibilities
+	(*SavedState)(nil),           // 39: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),        // 40: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),           // 41: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),         // 42: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),       // 43: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),           // 44: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),       // 45: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),         // 46: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),    // 47: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),   // 48: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),         // 49: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),           // 50: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),      // 51: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),      // 52: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),       // 53: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),       // 54: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),           // 55: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 56: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 57: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 58: spex.state.v1.Token
+	(*Change)(nil),               // 59: spex.state.v1.Change
+	(*Note)(nil),                 // 60: spex.state.v1.Note
+	(*Decision)(nil),             // 61: spex.state.v1.Decision
+	(*Watermark)(nil),            // 62: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 63: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 64: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 65: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 66: spex.types.v1.Transition
+	(*RunCount)(nil),             // 67: spex.state.v1.RunCount
+	(*Restore)(nil),              // 68: spex.state.v1.Restore
+	(*Split)(nil),                // 69: spex.state.v1.Split
+	(*SlotRange)(nil),            // 70: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 71: spex.state.v1.Settings
+	(*Backup)(nil),               // 72: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 73: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 74: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 75: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 76: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil),  // 77: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 78: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 79: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 80: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 81: spex.types.v1.Consequences
+	(*Key)(nil),                  // 82: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 83: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 84: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 85: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 86: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 87: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 88: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 89: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 90: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 91: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 92: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 93: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 94: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 95: spex.types.v1.Effect
+	(*Step)(nil),                 // 96: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 97: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 98: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 99: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -6985,68 +7073,68 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	39,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	41,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	42,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	54,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	45,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	55,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	56,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	46,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	47,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	48,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	49,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	50,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	40,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	42,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	43,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	55,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	46,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	56,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	57,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	47,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	48,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	49,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	50,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	51,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	43,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	57,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	58,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	59,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	52,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	53,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	44,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	58,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	59,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	60,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	53,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	54,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	60,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	61,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	62,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	61,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	62,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	63,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	63,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	64,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	65,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	45,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	45,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	66,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	67,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	68,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	68,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	68,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	69,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	70,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	67,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	71,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	68,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	68,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	63,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	73,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	74,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	64,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	65,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	66,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	46,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	46,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	67,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	68,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	69,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	69,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	69,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	70,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	71,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	68,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	72,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	69,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	69,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	64,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	73,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	74,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	75,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	75,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	76,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	76,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	65,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	77,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	78,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	78,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	79,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	77,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	66,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	78,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	79,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	79,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	80,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
 	32,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	80,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	81,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	78,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	79,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
 	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	65,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	81,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	63,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	66,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	82,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	64,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
 	32,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
 	31,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
@@ -7054,83 +7142,85 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
 	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
 	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	35,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	36,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
 	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	36,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	37,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
 	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
 	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	82,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	83,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	83,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	84,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
 	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
 	32,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	65,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	84,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	66,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	85,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	29,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
 	27,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
 	26,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
 	25,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
 	29,  // 92: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
 	28,  // 93: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	85,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	86,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
 	30,  // 95: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	86,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	65,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	87,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	88,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	65,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	77,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	89,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	90,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	91,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	92,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	87,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	66,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	88,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	89,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	66,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	78,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	90,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	91,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	92,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	93,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
 	34,  // 106: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	65,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	38,  // 108: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	37,  // 109: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	93,  // 110: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	24,  // 111: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	32,  // 112: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	37,  // 113: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	33,  // 114: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	77,  // 115: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	94,  // 116: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	40,  // 117: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	78,  // 118: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	63,  // 119: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 120: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	32,  // 121: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	81,  // 122: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	44,  // 123: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	95,  // 124: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	63,  // 125: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 126: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	65,  // 127: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	89,  // 128: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	64,  // 129: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	73,  // 130: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 131: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	79,  // 132: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	90,  // 133: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	31,  // 134: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	91,  // 135: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	93,  // 136: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	63,  // 137: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 138: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	63,  // 139: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 140: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	65,  // 141: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	96,  // 142: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	65,  // 143: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	97,  // 144: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 145: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	63,  // 146: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 147: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	148, // [148:148] is the sub-list for method output_type
-	148, // [148:148] is the sub-list for method input_type
-	148, // [148:148] is the sub-list for extension type_name
-	148, // [148:148] is the sub-list for extension extendee
-	0,   // [0:148] is the sub-list for field type_name
+	66,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	35,  // 108: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	65,  // 109: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	39,  // 110: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	38,  // 111: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	94,  // 112: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	24,  // 113: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	32,  // 114: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	38,  // 115: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	33,  // 116: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	78,  // 117: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	95,  // 118: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	41,  // 119: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	79,  // 120: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	64,  // 121: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	66,  // 122: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	32,  // 123: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	82,  // 124: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	45,  // 125: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	96,  // 126: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	64,  // 127: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 128: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	66,  // 129: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	90,  // 130: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	65,  // 131: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	74,  // 132: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	32,  // 133: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	80,  // 134: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	91,  // 135: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	31,  // 136: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	92,  // 137: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	94,  // 138: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	64,  // 139: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	73,  // 140: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	64,  // 141: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 142: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	66,  // 143: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	97,  // 144: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	66,  // 145: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	98,  // 146: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 147: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	64,  // 148: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	99,  // 149: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7173,14 +7263,14 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
 	}
-	file_spex_state_v1_snapshot_proto_msgTypes[35].OneofWrappers = []any{}
+	file_spex_state_v1_snapshot_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2598,8 +2598,8 @@ type PossibleDeviation struct {
 	// For DEVIATION. For TIMEOUT, it has only the state, as its source.
 	Transition *Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
 	Rule       string      `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
-	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters", "clocks" or "source_clock".
-	// Or a step is missing: the reason of spex.v1.MissingStep. There may be more.
+	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters", "clocks", "source_clock" or
+	// "search_limit". Or a step is missing: the reason of spex.v1.MissingStep. There may be more.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Of an instance: the first step at fault, and the newest ones; up to 8.
 	Seqs []uint64 `protobuf:"varint,5,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
