@@ -380,3 +380,46 @@ func TestATrueBugKeepsItsExample(t *testing.T) {
 		}
 	})
 }
+
+// The true finding is neither the first nor among the last ones, and the shard no longer has its report.
+func TestATrueBugAmongWithdrawnOnesNamesItsInstance(t *testing.T) {
+	for _, c := range []struct {
+		kind        string
+		before      []string
+		late, fault string
+		explanation string
+	}{
+		{triage.Step, []string{"begin"}, "pack", "send", `allows only "pack"`},
+		{triage.RuleBroken, []string{"begin", "pack", "send"}, "weigh", "bill", `of "bug" breaks rule "weighed"`},
+	} {
+		test := func(d depot) {
+			begun := time.Now().Add(-3 * time.Minute)
+			ids := []string{"first", "second", "third", "bug"}
+			for i := range 110 {
+				ids = append(ids, fmt.Sprint("later-", i))
+			}
+			for i, id := range ids {
+				d.did(id, begun, c.before...)
+				d.did(id, begun.Add(time.Duration(20+i)*time.Second), c.fault)
+			}
+			for _, id := range ids {
+				if id != "bug" {
+					d.did(id, begun.Add(10*time.Second), c.late)
+				}
+			}
+			resp := d.list(nil)
+			if len(resp.GetList()) != 1 {
+				d.Fatalf("the list has %v", resp.GetList())
+			}
+			if got := resp.List[0]; got.Kind != c.kind || got.Count != 1 || !strings.Contains(got.Explanation, c.explanation) {
+				d.Errorf("the list has %v", got)
+			}
+			for _, got := range slices.Concat(resp.List, resp.Deviations) {
+				if got.LastInstance != "bug" {
+					d.Errorf("the instance is %q in %v", got.LastInstance, got)
+				}
+			}
+		}
+		t.Run(c.kind, func(t *testing.T) { inDepot(t, 1, 100, test) })
+	}
+}

@@ -19,6 +19,7 @@ func TestAPageFitsItsSummaryWhateverHappensAfterTheOutlines(t *testing.T) {
 		for i, action := range []string{"ship", "pay"} {
 			shard.Deviations = append(shard.Deviations, &spexv1.DeviationInfo{
 				Spec: "order", Transition: &typesv1.Transition{Action: action}, Count: uint64(2 - i), Conformance: conformance.Forbidden, Explanation: "No.",
+				LastInstance: "order-1",
 			})
 		}
 		return Answers{Shards: []*spexv1.ListDeviationsResponse{shard}}

@@ -53,12 +53,15 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	now := s.Now()
 	req = proto.CloneOf(req)
 	req.Periods = triage.Periods(req, now)
+	var resp *spexv1.ListDeviationsResponse
 	if s.Outline != nil && isPage(req) {
-		if resp := s.page(ctx, req, now); resp != nil {
-			return resp
-		}
+		resp = s.page(ctx, req, now)
 	}
-	return s.list(ctx, req, s.Ask(ctx, req), now)
+	if resp == nil {
+		resp = s.list(ctx, req, s.Ask(ctx, req), now)
+	}
+	s.nameInstances(ctx, req.GetNamespace(), resp)
+	return resp
 }
 
 // list makes the response from the answers of the shards, whose parts it changes.

@@ -30,6 +30,7 @@ func TestAWithdrawalCountsWhileOnlyOneShardHasTheVersion(t *testing.T) {
 	answer := func(version, count, withdrawn uint64) *spexv1.ListDeviationsResponse {
 		d := triage.Part(ledger.Key{Spec: "order", Version: version, Kind: ledger.Step, Transition: model.Transition{From: "new", Action: "ship", To: "shipped"}})
 		d.Count, d.Withdrawn, d.Conformance = count, withdrawn, conformance.Forbidden
+		d.LastInstance = "order-1"
 		if version == 0 {
 			return &spexv1.ListDeviationsResponse{List: []*spexv1.DeviationInfo{d}}
 		}
