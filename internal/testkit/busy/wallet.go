@@ -1,0 +1,125 @@
+package busy
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const (
+	// gathering is how long a writer gathers steps before it sends them.
+	gathering = 20 * time.Millisecond
+	// leastGap is the time for which a writer holds the lock of the wallet.
+	leastGap = 200 * time.Microsecond
+)
+
+// Step is a step as a writer reports it.
+type Step struct {
+	Action string
+	Data   map[string]string
+	Sender *typesv1.Sender
+	// At is the event time, and Arrives when the step reaches Spex.
+	At, Arrives time.Time
+	// Wrong is set if the step is a fault in every order.
+	Wrong bool
+}
+
+// wallet is the system that Spex watches.
+type wallet struct {
+	random *rand.Rand
+	// now is the time of the last commit.
+	now time.Time
+	// cents is the balance. Amounts are multiples of 100 and a mistake adds 1, so no other order explains a mistake.
+	cents int
+	turns int
+}
+
+func newWallet(seed uint64, began time.Time) *wallet {
+	return &wallet{random: rand.New(rand.NewPCG(seed, 0)), now: began, cents: 100_000_000}
+}
+
+func sender(writer int) *typesv1.Sender {
+	return &typesv1.Sender{Service: "payments", Release: "1.0.0", Replica: fmt.Sprint("payments-", writer)}
+}
+
+// open returns the first step, well apart from the beginning and from the next step.
+func (w *wallet) open() []Step {
+	const apart = 2 * time.Second
+	at := w.now.Add(apart)
+	w.now = at.Add(apart)
+	return []Step{{Action: "open", Data: map[string]string{"balance": strconv.Itoa(w.cents)}, Sender: sender(0), At: at, Arrives: at.Add(gathering)}}
+}
+
+// inTurn returns a step of the next of eight writers. Such steps are close in time, but arrive in order.
+func (w *wallet) inTurn(action string, data map[string]string) Step {
+	w.now = w.now.Add(50 * time.Millisecond)
+	w.turns++
+	return Step{Action: action, Data: data, Sender: sender(w.turns % 8), At: w.now, Arrives: w.now.Add(gathering)}
+}
+
+// traffic describes deposits and withdrawals at random times.
+type traffic struct {
+	steps, perSecond, writers int
+	// halfWrong gives every second step a wrong balance.
+	halfWrong bool
+	// lag is the longest time from a commit until its writer reads the clock.
+	lag time.Duration
+}
+
+// writer is a process that reports one step before it commits the next.
+type writer struct {
+	// reported is the event time of its last step, and sends when that step leaves.
+	reported, sends time.Time
+}
+
+// trade returns the steps of some traffic in the order of their arrival.
+func (w *wallet) trade(t traffic) []Step {
+	writers := make([]writer, t.writers)
+	steps := make([]Step, t.steps)
+	meanGap := time.Second / time.Duration(t.perSecond)
+	for i := range steps {
+		w.now = w.now.Add(leastGap + time.Duration(w.random.ExpFloat64()*float64(meanGap-leastGap)))
+		n := w.idleWriter(writers)
+		step := w.commit(t.halfWrong && i%2 == 0)
+		step.Sender = sender(n)
+		step.At = w.now.Add(time.Duration(w.random.Float64() * float64(t.lag))).Truncate(time.Microsecond)
+		writers[n].reported = step.At
+		if writers[n].sends.Before(step.At) {
+			writers[n].sends = step.At.Add(gathering)
+		}
+		step.Arrives = writers[n].sends
+		steps[i] = step
+	}
+	slices.SortStableFunc(steps, func(a, b Step) int { return a.Arrives.Compare(b.Arrives) })
+	return steps
+}
+
+// idleWriter draws a writer that has reported its last step. If there is none, time passes.
+func (w *wallet) idleWriter(writers []writer) int {
+	for {
+		for _, n := range w.random.Perm(len(writers)) {
+			if writers[n].reported.Before(w.now) {
+				return n
+			}
+		}
+		w.now = w.now.Add(leastGap)
+	}
+}
+
+// commit changes the balance, and returns a step without a sender and times.
+func (w *wallet) commit(wrong bool) Step {
+	amount := 100 * (1 + w.random.IntN(999))
+	action, change := "deposit", amount
+	if w.random.IntN(2) == 0 {
+		action, change = "withdraw", -amount
+	}
+	w.cents += change
+	if wrong {
+		w.cents++
+	}
+	return Step{Action: action, Data: map[string]string{"amount": strconv.Itoa(amount), "balance": strconv.Itoa(w.cents)}, Wrong: wrong}
+}
