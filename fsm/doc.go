@@ -10,6 +10,12 @@
 // One goroutine calls Apply and Restore. Any number of goroutines may call the read methods concurrently; the
 // values that these return are immutable.
 //
+// # The way of a step
+//
+// Begin with stepWay.take in step_way.go. It shows the stages of every step of a live instance, and names the file of each: gather
+// the evidence, find the place, judge, revise, acknowledge. The files *_released.go have what only the entries of released feature
+// levels need on that way.
+//
 // # Records of instances
 //
 //   - The cache decides nothing. A changed record overrides what the store and its indexes say. Lists and timers look

@@ -282,64 +282,8 @@ func (p *specState) actionsInto(state string) (actions []string) {
 	return actions
 }
 
-// placeAfterAll is the part of placeStep for a step that was missing. Its mark ends, unless the mark has excused a finding that
-// cannot be judged again.
-func (m marker) placeAfterAll(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
-	in := rec.live
-	like := newMissingStep(c, "", req.arrived)
-	i := in.missing.Find(like)
-	if i < 0 && in.missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
-		like = &statev1.MissingStep{Request: requests.HashOf(requests.Step, "", c.GetRequestId())}
-		i = in.missing.Find(like)
-	}
-	if i < 0 {
-		return res, false
-	}
-	late := in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
-	if !late && lack.OnlySameTime(in.missing[i], like) && p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
-		return res, false
-	}
-	first := excuser{&m.judge, p, rec.key, in}.firstAfter(in.missing[i])
-	followed, excused := first <= in.seq, in.possible.GetExcused()
-	if (followed || excused) && req.is(movable) && m.moves(p, in) {
-		draft, placed := *in, *req
-		draft.missing = in.missing.Without(i)
-		placed.mark(arrivedLate, late)
-		before := reach{lowest: first, place: in.firstPlace(first)}
-		bases := in.bases(before.place)
-		if len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
-			before = reachAfter(bases[0])
-		}
-		if res, done = m.joinTwinIn(rec, p, draft, c, &placed, before.place); done {
-			return res, true
-		}
-		res, done = m.insertStep(rec, p, draft, c, &placed, before)
-		if !done && len(bases) > 1 && m.level >= feature.AfterAllInReach {
-			res, done = m.insertStep(rec, p, draft, c, &placed, reachAfter(bases[1]))
-		}
-		if done {
-			return res, true
-		}
-	}
-	if followed && excused {
-		res, done = m.takeUnplaced(rec, p, c, req, true)
-		in.missing = in.missing.Anonymous(i)
-		m.put(rec)
-		return res, done
-	}
-	if followed {
-		in.bar()
-	}
-	in.missing = in.missing.Without(i)
-	if len(in.missing) == 0 {
-		in.possible = lack.Crossing{}.After(in.possible, "")
-	}
-	m.put(rec)
-	return res, false
-}
-
 // excuseByUnplaced withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
-// missing step, since the totals are whole from that step on. near is that of takeUnplaced.
+// missing step, since the totals are whole from that step on. near is that of placement.
 func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) {
 	in := rec.live
 	if m.active() && !near {

@@ -82,6 +82,28 @@ func (e *evidence) editRare() *statev1.RareEvidence {
 	return e.rare
 }
 
+// heedsOrder reports whether the entry looks at when the steps of a specification happened.
+func (s *judge) heedsOrder(p *specState) bool {
+	return s.entry.level >= feature.Order && !s.takesAsGiven && !p.definition.GetArrivalOrder()
+}
+
+// moves reports whether late steps of an instance can take their place.
+func (s *judge) moves(p *specState, in *instance) bool {
+	return s.heedsOrder(p) && s.looksUp(p) && !in.rules.GetEventClock()
+}
+
+// gatherEvidence returns what a request tells about when its step happened.
+func (w *stepWay) gatherEvidence(req request) evidence {
+	if !w.heedsOrder(w.p) || w.in.rules.GetEventClock() {
+		return evidence{}
+	}
+	req.evidence = evidenceOf(w.cmd, &req, w.now)
+	if req.is(movable) && !w.omits.misdating {
+		req.noteMisdated(w.p, w.in)
+	}
+	return req.evidence
+}
+
 // mayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
 func mayMove(c *statev1.Step) bool {
 	o := c.GetObservation()
@@ -151,6 +173,18 @@ func (e evidence) of(st planned, own bool) evidence {
 	e.mark(guessed, begins && e.is(guessed))
 	e.mark(movable, st.kind != stepAdopted && e.is(movable)) // a history lacks what an adoption needs to be judged
 	return e
+}
+
+// askedStep returns a step that has only what its request says; see step.asked.
+func (s *judge) askedStep(p *specState, in *instance, c *statev1.Step, req *request) step {
+	t := s.askedBy(p, in.state, c)
+	t.From = c.GetObservation().GetFromState()
+	st := step{t: &t, time: s.entry.now, given: req.given, evidence: req.evidence}
+	st.mark(namedState, t.To != "")
+	if t.Action == "" {
+		st.kind = stepInferred
+	}
+	return st
 }
 
 // arrived returns when the request of a step arrived.

@@ -4,56 +4,69 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // A program and a source may both tell of one event. The two are twins, and make one step: the program knows the action, and the
 // source knows the place. Each step has one twin at most, so a second payment stays a second step.
 
-// joinTwin joins a request with the step that tells of the same event. done is false if there is none.
-func (s *Shard) joinTwin(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
-	in := rec.live
-	first := in.guessedAdoption()
-	if c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS || first != nil && req.precedes(first) && p.impliesBeginning(c) {
-		if res, done = s.observeBeginning(rec, p, c, req); done {
-			return res, true
-		}
-	}
-	return s.joinTwinIn(rec, p, *in, c, req, in.seq)
+// twin is the step that tells of the same event as a request.
+type twin struct {
+	// seq is 0 if there is no such step.
+	seq uint64
+	// differs is set if the two have different data for the rules.
+	differs bool
 }
 
-// joinTwinIn is joinTwin for a request that begins nothing, and for a draft that differs from the instance from a place on.
-func (s *Shard) joinTwinIn(rec *record, p *specState, draft instance, c *statev1.Step, req *request, place uint64) (res Result, done bool) {
-	in := rec.live
+// seekTwin returns the place of the twin of a request. Without a twin, it only adds to the evidence whether there could be one.
+func (w *stepWay) seekTwin(at placement, req *request) placement {
+	in, p := w.in, w.p
 	before := in.lastWithEvidence()
-	req.mark(mixed, before != nil && (before.is(mixed) || before.is(ofSource) != req.is(ofSource)))
-	if !req.is(mixed) {
-		return res, false
+	at.evidence.mark(mixed, before != nil && (before.is(mixed) || before.is(ofSource) != req.is(ofSource)))
+	if !at.evidence.is(mixed) {
+		return at
 	}
-	next := s.askedStep(p, in, c, req)
+	next := w.askedStep(p, in, w.cmd, req)
 	seq := p.twinOf(in, &next)
 	if seq == 0 {
-		return res, false
+		return at
 	}
-	if twin := in.history.at(seq); p.ruleSet.Differ(cmp.Or(next.t.Action, twin.t.Action), twin.data, next.data) {
-		s.countDropped(rec.key, rec, c, effect(ledger.DataDiffers))
-	}
-	losesRecall := p.ruleSet.Follows() && in.history.at(seq).is(barrier) // the joined step would let a replay cross the barrier
+	stored := in.history.at(seq)
+	at.kind = asTwin
+	at.twin = twin{seq: seq, differs: p.ruleSet.Differ(cmp.Or(next.t.Action, stored.t.Action), stored.data, next.data)}
+	losesRecall := p.ruleSet.Follows() && stored.is(barrier) // the joined step would let a replay cross the barrier
 	if seq == 1 || losesRecall {
-		return s.noteTwin(rec, p, c, req, seq), true
+		at.kind = besideTwin
 	}
-	revised := draft // only this copy goes to the heap, so a step without a twin allocates none
-	revised.history.set(seq, s.joined(in.history.at(seq), &next, in.seq))
-	v := s.revise(rec, p, &revised, min(in.firstPlace(seq), place))
+	return at
+}
+
+// judgeAsTwin joins a request with its twin in a draft of their instance, and judges the joined step.
+func (w *stepWay) judgeAsTwin(at placement, req *request) judgedStep {
+	in, seq := w.in, at.twin.seq
+	next := w.askedStep(w.p, in, w.cmd, req)
+	draft := in.draftWithout(at.mark)
+	draft.history.set(seq, w.joined(in.history.at(seq), &next, in.seq))
+	from := in.firstPlace(seq)
+	if at.mark != nil {
+		from = min(from, at.before.place)
+	}
+	v := w.revise(w.rec, w.p, draft, from)
 	if v == nil || v.refused != nil {
-		return s.noteTwin(rec, p, c, req, seq), true
+		return placeNotTaken()
 	}
-	return s.acknowledgeRevised(rec, v, seq, *req), true
+	w.countDifference(at.twin)
+	return stepIn(v, seq)
+}
+
+// countDifference counts a request as not checked if its twin has other data.
+func (w *stepWay) countDifference(t twin) {
+	if t.differs {
+		w.countDropped(w.rec.key, w.rec, w.cmd, effect(ledger.DataDiffers))
+	}
 }
 
 // lastWithEvidence returns the step with evidence that has arrived last, or nil if there is none within reach.
@@ -66,21 +79,22 @@ func (in *instance) lastWithEvidence() *step {
 	return nil
 }
 
-// noteTwin is for a request whose twin, the step seq, cannot be judged again. The request is no second step. It counts as not
-// checked if its action may have had another verdict.
-func (s *Shard) noteTwin(rec *record, p *specState, c *statev1.Step, req *request, seq uint64) Result {
-	st := *rec.live.history.at(seq)
+// judgeBesideTwin is for a request whose twin cannot be judged again. The request is no second step. It counts as not checked if its
+// action may have had another verdict.
+func (w *stepWay) judgeBesideTwin(at placement, req *request) judgedStep {
+	w.countDifference(at.twin)
+	st, action := *w.in.history.at(at.twin.seq), w.cmd.GetAction()
 	st.flags |= toldTwice | mixed
-	checked := c.GetAction() == "" || c.GetAction() == st.t.Action
+	checked := action == "" || action == st.t.Action
 	if st.kind == stepAdopted { // the data is for the step that a beginning makes of the adoption
-		st.data, checked = s.withFields(st.data, req.data), len(p.waysOf(c.GetAction(), st.t.To)) > 0
+		st.data, checked = w.withFields(st.data, req.data), len(w.p.waysOf(action, st.t.To)) > 0
 	}
-	rec.live.history.set(seq, st)
-	s.put(rec)
+	w.in.history.set(at.twin.seq, st)
+	w.put(w.rec)
 	if !checked {
-		return s.dropLate(rec, p, c, *req)
+		return w.dropLate(req)
 	}
-	return s.storeNoStep(rec.key, rec, c, *req, effectUnchanged)
+	return noStep(effectUnchanged)
 }
 
 // twinOf returns the step that is nearest in time among those that may tell of the same event as a new one, or 0.
@@ -159,77 +173,4 @@ func (s *judge) withFields(data, more rules.Data) rules.Data {
 		return rules.DataOf(fields)
 	}
 	return rules.DataOf(fields).WithLeftOut(more)
-}
-
-// observeBeginning is for a record that says or implies that it begins an instance which exists. If the record also has a step, done is false.
-func (s *Shard) observeBeginning(rec *record, p *specState, c *statev1.Step, req *request) (res Result, done bool) {
-	first, continues := p.firstJudged(c, "")
-	begin := step{t: &first.t, time: s.now, given: req.withoutData(), evidence: req.evidence}
-	begin.mark(guessed, c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT)
-	if !continues {
-		begin.data = req.data
-	}
-	v := s.beginAgain(rec, p, begin, rules.Data(c.GetObservation().GetMeta()).Normal())
-	if v == nil {
-		return res, false
-	}
-	if !continues {
-		return s.acknowledgeRevised(rec, v, 1, *req), true
-	}
-	s.adopt(rec, v)
-	s.put(rec)
-	return res, false
-}
-
-// initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
-func (s *Shard) initAgain(rec *record, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
-	p := s.spec(rec.spec)
-	if c.GetSpec() != p.key.Name || c.GetEventClock() || !s.moves(p, rec.live) {
-		return res, false
-	}
-	t := model.Init(cmp.Or(c.GetInitialState(), p.definition.GetInitialState()))
-	req := request{id: c.GetRequestId(), kind: requests.Init, hash: hash, given: givenByInit(c), arrived: s.now}
-	v := s.beginAgain(rec, p, step{t: &t, time: s.now, given: req.given}, rules.DataOf(c.GetMeta()))
-	if v == nil {
-		return res, false
-	}
-	return s.acknowledgeRevised(rec, v, 1, req), true
-}
-
-// beginAgain returns the revision in which an instance has a beginning that arrived after its first step. That replaces a first step
-// that was guessed, and is the twin of any other. beginAgain returns nil if it is the beginning of another instance.
-func (s *judge) beginAgain(rec *record, p *specState, begin step, meta rules.Data) *revision {
-	in := rec.live
-	if !in.history.has(1) || begin.happened() == 0 {
-		return nil
-	}
-	draft, first := *in, *in.history.at(1)
-	tolerance, apart := p.rules.tolerance, begin.happened()-cmp.Or(first.happened(), first.time)
-	switch {
-	case first.is(guessed) && !first.is(barrier) && apart <= tolerance:
-		begin.time, begin.flags = first.time, begin.flags&(ofSource|hasVersion|guessed)|movable|newest|arrivedLate
-		draft.history.set(1, begin)
-		draft.adopted, draft.saved = false, nil
-		if first.kind == stepAdopted && first.is(namedState) { // the record that has adopted the instance needs a step of its own now
-			first.kind, first.flags = stepInferred, first.flags&^(guessed|newest)|movable
-			first.findings, first.timedOut = nil, false
-			if first.rare.GetHeldNanos() != s.entry.now-first.arrived() {
-				first.editRare().HeldNanos = s.entry.now - first.arrived()
-			}
-			first.time = s.entry.now
-			draft.addUnjudged(first, draft.history.len()+1)
-		}
-	case first.passable() && !first.is(toldTwice) && first.is(ofSource) != begin.is(ofSource) && first.t.To == begin.t.To && max(apart, -apart) <= tolerance:
-		first.data = s.withFields(first.data, begin.data)
-		first.stamp = first.stamp.Or(begin.stamp)
-		first.flags |= toldTwice | mixed
-		draft.history.set(1, first)
-	default:
-		return nil
-	}
-	draft.meta = s.withFields(meta, in.meta)
-	if v := s.revise(rec, p, &draft, 1); v != nil && v.refused == nil {
-		return v
-	}
-	return nil
 }

@@ -3,12 +3,11 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // The step of a service without an event time stays where it arrived. If a source reports to the same instance, that arrival is all
-// that relates the two. From feature.Proof on, it finds their twins, and shows which records have no known place.
+// that relates the two. It finds their twins, and shows which records have no known place.
 
 // untimed reports whether a step has an action of its own, and nothing that tells when it happened.
 func (st *step) untimed() bool {
@@ -33,31 +32,38 @@ func (r *record) sharedWithService() bool {
 	return len(all) == 0 || slices.ContainsFunc(all, func(p position) bool { return p.read.GetShared() })
 }
 
-// untimedPlace says how a request relates to steps without event times.
-type untimedPlace struct {
-	// twin is the step that tells of the same event, or 0.
-	twin uint64
-	// overtaken is set if such a step has arrived after the request happened, and far if by more than the tolerance.
-	overtaken, far bool
-}
+// overtaking says whether an untimed step has arrived after a record happened. far is set if by more than the tolerance.
+type overtaking struct{ overtaken, far bool }
 
-// placeByArrival compares a record with the untimed steps of services, or such a step with the records.
-func (s *judge) placeByArrival(rec *record, p *specState, c *statev1.Step, req *request) (place untimedPlace) {
-	in := rec.live
+// compareWithUntimed compares a record with the untimed steps of services, or such a step with the records.
+func (w *stepWay) compareWithUntimed(req *request) (found twin, by overtaking) {
+	rec, in, p := w.rec, w.in, w.p
 	ofService := !req.sourced && req.eventTime == 0 && rec.positions != nil
 	ofRecord := req.sourced && req.eventTime != 0 && rec.sharedWithService()
 	if !ofService && !ofRecord {
-		return place
+		return found, by
 	}
-	if s.entry.level < feature.Proof || !s.moves(p, in) || !mayMove(c) {
-		return place
+	if !w.moves(p, in) || !mayMove(w.cmd) {
+		return found, by
 	}
-	next := s.askedStep(p, in, c, req)
+	next := w.askedStep(p, in, w.cmd, req)
 	if ofService {
 		next.eventTime = req.arrived
-		place.twin = p.twinOf(in, &next)
-		return place
+		found.seq = p.twinOf(in, &next)
+	} else {
+		found.seq, by = w.passUntimed(&next)
 	}
+	if found.seq != 0 {
+		stored := in.history.at(found.seq)
+		found.differs = p.ruleSet.Differ(stored.t.Action, stored.data, req.data)
+	}
+	return found, by
+}
+
+// passUntimed goes back through the untimed steps that may have happened after the step of a record. twin is 0 if none tells of the
+// same event.
+func (w *stepWay) passUntimed(next *step) (twin uint64, by overtaking) {
+	in, p := w.in, w.p
 	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
 		st := *in.history.at(seq)
 		after := st.time - next.happened()
@@ -65,10 +71,10 @@ func (s *judge) placeByArrival(rec *record, p *specState, c *statev1.Step, req *
 			break
 		}
 		if st.t.From == "" { // nothing comes before the beginning
-			begins := c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.t.Action == ""
-			unmatched := place.overtaken && !st.is(toldTwice|ofSource)
+			begins := w.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.t.Action == ""
+			unmatched := by.overtaken && !st.is(toldTwice|ofSource)
 			if begins && unmatched && next.t.To == st.t.To {
-				place.twin = seq
+				twin = seq
 			}
 			break
 		}
@@ -78,14 +84,14 @@ func (s *judge) placeByArrival(rec *record, p *specState, c *statev1.Step, req *
 		near := after <= p.rules.tolerance
 		moved := st.t.From != st.t.To
 		if moved || st.t.Action != next.t.Action { // two refunds give the same states and sums in either order
-			place.overtaken = place.overtaken || after > 0
-			place.far = place.far || !near
+			by.overtaken = by.overtaken || after > 0
+			by.far = by.far || !near
 		}
 		alike := moved || near && next.t.Action != ""
 		st.mark(namedState, true)
-		if alike && !st.is(toldTwice) && p.sameEvent(&next, &st) {
-			place.twin = seq
+		if alike && !st.is(toldTwice) && p.sameEvent(next, &st) {
+			twin = seq
 		}
 	}
-	return place
+	return twin, by
 }

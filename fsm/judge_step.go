@@ -1,0 +1,181 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// stepJudge has the parts of judgeStep.
+type stepJudge struct {
+	*judge
+	rec *record
+	in  *instance
+	p   *specState
+}
+
+// judgeStep adds a step to the instance of a record, and judges it. It serves new steps and replays alike. If it refuses the step, it
+// has not changed the record.
+func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req request) *Error {
+	in := rec.live
+	j, x := stepJudge{s, rec, in, p}, excuser{s, p, rec.key, in}
+
+	// Is the transition allowed, if need be after the steps that are missing?
+	var r ruling
+	var crossed lack.Crossing
+	marked := len(in.missing) > 0 && t.From != ""
+	if marked {
+		crossed, r = x.crossNext(t, &req)
+	}
+	if !crossed.Explains() {
+		var err *Error
+		if r, err = j.ruleOnTransition(t, &req); err != nil {
+			return err
+		}
+	}
+	r.time, r.given, r.kind, r.evidence, r.shift = s.entry.now, req.given, req.step, req.evidence, req.shift
+
+	// Has the step come in time?
+	if req.is(movable) && req.again == 0 && !req.bridged {
+		in.saveIfDue(p, in.seq)
+	}
+	wait := j.endWait(&r.step, &req)
+	req.wentLive = wait.wentLive
+
+	// The instance takes the step.
+	seq := j.addStep(&r.step, req.again)
+	if marked {
+		x.pass(seq, t, crossed)
+	}
+	if req.step == stepResynced && !j.omitsResync() {
+		in.editPossible().Resynced = true
+	}
+	if wait.stillTimedOut {
+		in.timedOut = seq
+	}
+
+	// Does it keep the rules? Then the wait for the next step begins.
+	impossible := j.applyRules(&r.step, &req)
+	if req.again == 0 && !j.omitsEventTimes() {
+		j.beginWait(&r.step, seq)
+	}
+
+	// Count and report.
+	if impossible || wait.impossible || req.rare.GetMisdated() {
+		s.countImpossible(rec.key, in, seq)
+	}
+	j.followRun(seq, r.leaves)
+	j.countVerdict(seq, &r, &req)
+	return nil
+}
+
+// ruleOnTransition rules on a transition that no missing step explains.
+func (j stepJudge) ruleOnTransition(t model.Transition, req *request) (ruling, *Error) {
+	switch {
+	case req.step.jumps(&t):
+		return j.ruleOnJump(j.p, j.in, t, *req), nil
+	case j.looksUp(j.p):
+		return j.lookUp(j.p, j.in, t, *req), nil
+	}
+	return j.compareWithModel(j.p, j.in, t, *req)
+}
+
+// endedWait is what a step means for the time that its instance has waited for it.
+type endedWait struct {
+	// impossible is set if the time of the step cannot be true.
+	impossible bool
+	// stillTimedOut is set if the step stands for a gap without progress, so that a reported timeout goes on.
+	stillTimedOut bool
+	// wentLive is that of request.
+	wentLive bool
+}
+
+// endWait reports or withdraws the transition timeout before a step that is about to be added. A step after a gap gets the times that
+// its rows tell.
+func (j stepJudge) endWait(st *step, req *request) endedWait {
+	if j.omitsGapTimes() {
+		return j.endWaitAsReleased(req)
+	}
+	var gap *idleGap
+	if st.kind.afterGap() {
+		j.p.dateByRows(j.in, st, req)
+		gap = j.p.idleGapOf(j.in, st)
+	}
+	return j.endWaitAfter(gap, req)
+}
+
+// endWaitAfter is endWait once the gap before the step is known. gap is nil if there is none.
+func (j stepJudge) endWaitAfter(gap *idleGap, req *request) (wait endedWait) {
+	timedOut := j.in.timedOut != 0 && j.in.timedOut == j.in.latest()
+	wait.stillTimedOut = timedOut && gap != nil && gap.idled
+	wait.impossible = j.endIdle(j.p, j.rec.key, j.in, req)
+	j.withdrawTimeout(j.p, j.rec, req, gap)
+	wait.wentLive = j.in.goLive(req)
+	return wait
+}
+
+// addStep makes a step the latest one of the instance, and returns its sequence number. again is that of request.
+func (j stepJudge) addStep(st *step, again uint64) (seq uint64) {
+	in, seq := j.in, again
+	if seq == 0 {
+		in.seq++
+		seq = in.seq
+		in.history.append(*st, historyLimit(j.p.definition))
+	} else {
+		in.history.set(seq, *st)
+	}
+	in.state, in.behind = st.t.To, in.seq-seq
+	return seq
+}
+
+// applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
+func (j stepJudge) applyRules(st *step, req *request) (impossible bool) {
+	in, set := j.in, j.p.ruleSet
+	if set.Concerns(in.rules, st.t.Action, st.t.To) || set.Len() > 0 && j.hidesActions(st) {
+		impossible = j.checkRules(j.p, j.rec.key, in, req)
+	}
+	if req.past != nil {
+		state := in.state
+		if req.adoption != nil {
+			state = req.adoption.past
+		}
+		j.takePast(j.p, j.rec.key, in, req.past, state)
+	}
+	return impossible
+}
+
+// hidesActions reports whether a step may stand for other actions than its own.
+func (j stepJudge) hidesActions(st *step) bool {
+	return j.standsForUnseen(st.kind) || len(j.inDoubt(j.p, st)) > 0
+}
+
+// beginWait lets the transition timeout count from the time at which a new step happened.
+func (j stepJudge) beginWait(st *step, seq uint64) {
+	if j.in.rules != nil || st.idleSince() != 0 {
+		j.beginIdle(j.p, j.in)
+		j.backlogs.note(j.in, seq, j.entry.now)
+	}
+}
+
+// followRun follows the run of the instance through its specification, and reports its violations. leaves is that of ruling.
+func (j stepJudge) followRun(seq uint64, leaves bool) {
+	found := j.advanceRun(j.p, j.in, leaves)
+	j.forbidByRun(j.p, j.in, seq)
+	j.reportViolations(j.p, j.rec.key, j.in, found)
+}
+
+// countVerdict counts a step as taken or as a deviation, or lets it await its verdict.
+func (j stepJudge) countVerdict(seq uint64, r *ruling, req *request) {
+	p, key, in := j.p, j.rec.key, j.in
+	switch in.history.at(seq).verdict {
+	case typesv1.Verdict_VERDICT_OK:
+		j.noteTaken(p, key, in, seq)
+	case typesv1.Verdict_VERDICT_PENDING:
+		j.await(p, in, in.ref(key), *r, *req)
+	default:
+		in.offModel = true
+		o := j.occurrenceAt(p, key, in, seq)
+		o.t = *r.judged
+		j.deviate(p, in, o)
+	}
+}

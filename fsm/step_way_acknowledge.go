@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/fsm/requests"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// acknowledge responds to a request that was judged, and remembers the response for a retry.
+func (w *stepWay) acknowledge(judged judgedStep, withdrawn []uint64, req *request) (res Result) {
+	switch {
+	case judged.refused != nil:
+		return Result{Err: judged.refused}
+	case judged.seq != 0:
+		res = w.acknowledgeStep(judged, withdrawn, req)
+	default:
+		res = w.storeNoStep(w.rec.key, w.rec, w.cmd, *req, judged.effect)
+		w.tellOfPast(res.Value.(*StepResult), judged.ofPast)
+	}
+	if o := w.cmd.GetObservation(); aboutRows(o) && !judged.rowsNoted && judged.effect != effectOutOfOrder {
+		w.in.rows.Note(o.GetOnce())
+		w.in.rows.Link(o.GetLinks())
+		w.put(w.rec)
+	}
+	return res
+}
+
+// acknowledgeStep stores the record, which has the step of a request, and responds to the request.
+func (w *stepWay) acknowledgeStep(judged judgedStep, withdrawn []uint64, req *request) Result {
+	rec, in, seq := w.rec, w.in, judged.seq
+	st, t, afterForbidden := in.history.at(seq), judged.t, judged.afterForbidden
+	if judged.revision != nil {
+		t = *st.t
+	}
+	if judged.revision != nil || len(withdrawn) > 0 {
+		afterForbidden = w.p.afterForbidden(&in.history, seq, w.level)
+	}
+	done := requests.Request{
+		ID: req.id, Hash: req.hash, At: w.now, Kind: req.kind, Index: w.applied, Effect: judged.effect,
+		Incarnation: in.incarnation, Seq: seq, From: st.t.From, Verdict: st.verdict, Broken: st.broken(), AfterForbidden: afterForbidden,
+	}
+	if req.kind == requests.Init {
+		done.From = st.t.To
+	}
+
+	rec.forgetLost(req.id)
+	w.impact.noteRelease(rec.spec, req)
+	if req.id != "" {
+		w.remember(&rec.window, done)
+	}
+	w.put(rec)
+
+	res := w.answers.next(w.unread)
+	if w.unread {
+		*res = StepResult{Ref: StepRef{rec.key, in.incarnation, seq}, Effect: typesv1.Effect(judged.effect)}
+		return Result{Value: res}
+	}
+	w.answer(res, rec, done, t)
+	res.Duplicate = false
+	if len(withdrawn) > 0 {
+		res.withdrawn = new(withdrawn)
+	}
+	return Result{Value: res}
+}

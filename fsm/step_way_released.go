@@ -1,0 +1,56 @@
+package fsm
+
+import "github.com/spexio/spex/internal/feature"
+
+// This file has what the way of a step does otherwise for the entries of released feature levels. Their results must never change.
+
+// omissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
+type omissions struct {
+	// misdating: a time from before the beginning of the instance is believed.
+	misdating bool
+	// marks: a dropped step leaves no mark (see missAsReleased), and a late step is not dropped because it would mislead.
+	marks bool
+	// rowGaps: the rows of an instance do not know of the gap before a resync.
+	rowGaps bool
+	// sharing: the positions of an instance do not know that it also has steps without a position.
+	sharing bool
+}
+
+func omissionsAt(level uint32) omissions {
+	return omissions{
+		misdating: level < feature.Misdated,
+		marks:     level < feature.MissingSteps,
+		rowGaps:   level < feature.Past,
+		sharing:   level < feature.Readings,
+	}
+}
+
+// placeAsReleased returns the place that the level of the entry gives a step in place of today's.
+func (w *stepWay) placeAsReleased(at placement) placement {
+	if w.level < feature.AfterAllInReach {
+		at.nearerBase = nil
+	}
+	if w.level < feature.StoppedByMigration {
+		at.crossesMigration = false
+	}
+	if w.level < feature.MissingSteps && at.precedesFault {
+		at.kind, at.precedesFault = atEnd, false
+	}
+	return at
+}
+
+// missAsReleased stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
+func (w *stepWay) missAsReleased(req *request) {
+	actions := []string{w.cmd.GetAction()}
+	if w.cmd.GetAction() == "" {
+		actions = w.p.actionsInto(w.cmd.GetToState())
+	}
+	if !w.p.ruleSet.Remembers(actions) {
+		return
+	}
+	st := w.timesOf(req)
+	st.Data, st.Meta, st.Maybe = req.data, w.in.meta, actions
+	w.takeResult(w.p, w.rec.key, w.in, w.p.ruleSet.Miss(w.in.rules, &st))
+	w.in.bar()
+	w.put(w.rec)
+}
