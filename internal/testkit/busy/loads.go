@@ -77,12 +77,12 @@ func afterOneWriter(measured traffic) func(*wallet) Script {
 
 // aroundAFault compares correct steps that arrive in order, before one forbidden step and 300 steps after it.
 func aroundAFault(w *wallet) (s Script) {
-	const openHolds, payments = 900, 150
+	const openHolds = 900
 	ofPayment := func(action string, n int) Step {
 		return w.inTurn(action, map[string]string{"payment": fmt.Sprint("payment-", n)})
 	}
 	captured := 0
-	pay := func() (steps []Step) {
+	pay := func(payments int) (steps []Step) {
 		for range payments {
 			steps = append(steps, ofPayment("capture", captured), ofPayment("hold", openHolds+captured))
 			captured++
@@ -93,11 +93,11 @@ func aroundAFault(w *wallet) (s Script) {
 	for n := range openHolds {
 		s.Opening = append(s.Opening, ofPayment("hold", n))
 	}
-	s.Baseline = pay()
+	s.Baseline = pay(300)
 	fault := w.inTurn("overdraw", nil)
 	fault.Wrong = true
-	s.Interlude = append([]Step{fault}, pay()...)
-	s.Measured = pay()
+	s.Interlude = append([]Step{fault}, pay(150)...)
+	s.Measured = pay(300)
 	return s
 }
 
