@@ -18,18 +18,24 @@ type stepJudge struct {
 // has not changed the record.
 func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req request) *Error {
 	in := rec.live
-	j, x := stepJudge{s, rec, in, p}, excuser{s, p, rec.key, in}
+	j := stepJudge{s, rec, in, p}
 
 	// Is the transition allowed, if need be after the steps that are missing?
 	var r ruling
 	var crossed lack.Crossing
 	marked := len(in.missing) > 0 && t.From != ""
 	if marked {
-		crossed, r = x.crossNext(t, &req)
+		crossed, r = excuser{s, p, rec.key, in}.crossNext(t, &req)
 	}
-	if !crossed.Explains() {
+	switch {
+	case crossed.Explains(): // crossNext has ruled
+	case req.step.jumps(&t):
+		r = s.ruleOnJump(p, in, t, req)
+	case s.looksUp(p):
+		r = s.lookUp(p, in, t, req)
+	default:
 		var err *Error
-		if r, err = j.ruleOnTransition(t, &req); err != nil {
+		if r, err = s.compareWithModel(p, in, t, req); err != nil {
 			return err
 		}
 	}
@@ -45,7 +51,7 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 	// The instance takes the step.
 	seq := j.addStep(&r.step, req.again)
 	if marked {
-		x.pass(seq, t, crossed)
+		excuser{s, p, rec.key, in}.pass(seq, t, crossed)
 	}
 	if req.step == stepResynced && !j.omitsResync() {
 		in.editPossible().Resynced = true
@@ -69,17 +75,6 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 	return nil
 }
 
-// ruleOnTransition rules on a transition that no missing step explains.
-func (j stepJudge) ruleOnTransition(t model.Transition, req *request) (ruling, *Error) {
-	switch {
-	case req.step.jumps(&t):
-		return j.ruleOnJump(j.p, j.in, t, *req), nil
-	case j.looksUp(j.p):
-		return j.lookUp(j.p, j.in, t, *req), nil
-	}
-	return j.compareWithModel(j.p, j.in, t, *req)
-}
-
 // endedWait is what a step means for the time that its instance has waited for it.
 type endedWait struct {
 	// impossible is set if the time of the step cannot be true.
@@ -92,7 +87,7 @@ type endedWait struct {
 
 // endWait reports or withdraws the transition timeout before a step that is about to be added. A step after a gap gets the times that
 // its rows tell.
-func (j stepJudge) endWait(st *step, req *request) endedWait {
+func (j *stepJudge) endWait(st *step, req *request) endedWait {
 	if j.omitsGapTimes() {
 		return j.endWaitAsReleased(req)
 	}
@@ -105,7 +100,7 @@ func (j stepJudge) endWait(st *step, req *request) endedWait {
 }
 
 // endWaitAfter is endWait once the gap before the step is known. gap is nil if there is none.
-func (j stepJudge) endWaitAfter(gap *idleGap, req *request) (wait endedWait) {
+func (j *stepJudge) endWaitAfter(gap *idleGap, req *request) (wait endedWait) {
 	timedOut := j.in.timedOut != 0 && j.in.timedOut == j.in.latest()
 	wait.stillTimedOut = timedOut && gap != nil && gap.idled
 	wait.impossible = j.endIdle(j.p, j.rec.key, j.in, req)
@@ -115,7 +110,7 @@ func (j stepJudge) endWaitAfter(gap *idleGap, req *request) (wait endedWait) {
 }
 
 // addStep makes a step the latest one of the instance, and returns its sequence number. again is that of request.
-func (j stepJudge) addStep(st *step, again uint64) (seq uint64) {
+func (j *stepJudge) addStep(st *step, again uint64) (seq uint64) {
 	in, seq := j.in, again
 	if seq == 0 {
 		in.seq++
@@ -129,7 +124,7 @@ func (j stepJudge) addStep(st *step, again uint64) (seq uint64) {
 }
 
 // applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
-func (j stepJudge) applyRules(st *step, req *request) (impossible bool) {
+func (j *stepJudge) applyRules(st *step, req *request) (impossible bool) {
 	in, set := j.in, j.p.ruleSet
 	if set.Concerns(in.rules, st.t.Action, st.t.To) || set.Len() > 0 && j.hidesActions(st) {
 		impossible = j.checkRules(j.p, j.rec.key, in, req)
@@ -145,12 +140,12 @@ func (j stepJudge) applyRules(st *step, req *request) (impossible bool) {
 }
 
 // hidesActions reports whether a step may stand for other actions than its own.
-func (j stepJudge) hidesActions(st *step) bool {
+func (j *stepJudge) hidesActions(st *step) bool {
 	return j.standsForUnseen(st.kind) || len(j.inDoubt(j.p, st)) > 0
 }
 
 // beginWait lets the transition timeout count from the time at which a new step happened.
-func (j stepJudge) beginWait(st *step, seq uint64) {
+func (j *stepJudge) beginWait(st *step, seq uint64) {
 	if j.in.rules != nil || st.idleSince() != 0 {
 		j.beginIdle(j.p, j.in)
 		j.backlogs.note(j.in, seq, j.entry.now)
@@ -158,14 +153,14 @@ func (j stepJudge) beginWait(st *step, seq uint64) {
 }
 
 // followRun follows the run of the instance through its specification, and reports its violations. leaves is that of ruling.
-func (j stepJudge) followRun(seq uint64, leaves bool) {
+func (j *stepJudge) followRun(seq uint64, leaves bool) {
 	found := j.advanceRun(j.p, j.in, leaves)
 	j.forbidByRun(j.p, j.in, seq)
 	j.reportViolations(j.p, j.rec.key, j.in, found)
 }
 
 // countVerdict counts a step as taken or as a deviation, or lets it await its verdict.
-func (j stepJudge) countVerdict(seq uint64, r *ruling, req *request) {
+func (j *stepJudge) countVerdict(seq uint64, r *ruling, req *request) {
 	p, key, in := j.p, j.rec.key, j.in
 	switch in.history.at(seq).verdict {
 	case typesv1.Verdict_VERDICT_OK:

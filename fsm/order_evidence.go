@@ -93,15 +93,17 @@ func (s *judge) moves(p *specState, in *instance) bool {
 }
 
 // gatherEvidence returns what a request tells about when its step happened.
-func (w *stepWay) gatherEvidence(req request) evidence {
+func (w *stepWay) gatherEvidence(req *request) evidence {
 	if !w.heedsOrder(w.p) || w.in.rules.GetEventClock() {
 		return evidence{}
 	}
-	req.evidence = evidenceOf(w.cmd, &req, w.now)
-	if req.is(movable) && !w.omits.misdating {
-		req.noteMisdated(w.p, w.in)
+	e := evidenceOf(w.cmd, req, w.now)
+	if !e.is(movable) || w.omits.misdating {
+		return e
 	}
-	return req.evidence
+	dated := request{given: req.given, arrived: req.arrived, evidence: e}
+	dated.noteMisdated(w.p, w.in)
+	return dated.evidence
 }
 
 // mayMove reports whether a request is of a kind whose step may take another place than that of its arrival.

@@ -1,7 +1,7 @@
 package fsm
 
-// fallBack returns the next best place for a step that has not got the one that was tried. Each case leads further down the list of
-// the kinds of places, or to a shorter replay, and the end takes every step. req has the evidence as it was gathered.
+// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideTwin and
+// atEnd are never out of reach. req has the evidence as it was gathered.
 func (w *stepWay) fallBack(tried placement, req request) placement {
 	next := tried
 	switch tried.kind {
@@ -22,7 +22,8 @@ func (w *stepWay) fallBack(tried placement, req request) placement {
 			next = w.placeByEvidence(&req)
 		}
 	}
-	return w.placeAsReleased(next)
+	next.keepToLevel(w.level)
+	return next
 }
 
 // fallBackFromMark is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged

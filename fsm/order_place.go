@@ -54,16 +54,19 @@ type placement struct {
 }
 
 // findPlace returns the best place for the step of a request.
-func (w *stepWay) findPlace(req *request) placement {
+func (w *stepWay) findPlace(req *request) (at placement) {
 	if mark := w.markOf(req); mark != nil {
-		return w.placeAsReleased(w.placeAtMark(mark, req))
+		at = w.placeAtMark(mark, req)
+	} else {
+		at = w.placeByEvidence(req)
 	}
-	return w.placeAsReleased(w.placeByEvidence(req))
+	at.keepToLevel(w.level)
+	return at
 }
 
 // placeByEvidence is findPlace for a step that has no mark, or no longer.
-func (w *stepWay) placeByEvidence(req *request) placement {
-	at := placement{kind: atEnd, evidence: req.evidence}
+func (w *stepWay) placeByEvidence(req *request) (at placement) {
+	at.kind, at.evidence = atEnd, req.evidence
 	at.twin, at.untimed = w.compareWithUntimed(req)
 	if at.twin.seq != 0 {
 		at.kind = besideTwin

@@ -86,3 +86,34 @@ func BenchmarkLateSteps(b *testing.B) {
 		})
 	}
 }
+
+// A step in order needs no draft of its instance, and neither its request nor its place may go to the heap.
+func TestAStepInOrderAllocatesLittle(t *testing.T) {
+	const runs = 64
+	const budget = 5.5 // less than one above what decoding, the rules and the history take
+	l, s := newShardLog(t)
+	l.do(installFile(t, "parcel"))
+	l.entry(parcelInit("a", l.now), parcelStep("a", "pay", l.now))
+	entries := make([][]byte, runs+1) // AllocsPerRun warms up with one more
+	for i := range entries {
+		cmds := make([]*statev1.Command, stepsPerEntry)
+		for n := range cmds {
+			l.now = l.now.Add(time.Second)
+			cmds[n] = parcelStep("a", "refund", l.now)
+		}
+		entries[i] = encode(t, l.now, cmds...)
+	}
+	perEntry := testing.AllocsPerRun(runs, func() {
+		l.index++
+		if _, err := s.ApplyUnread(l.index, entries[0]); err != nil {
+			t.Fatal(err)
+		}
+		entries = entries[1:]
+	})
+	if v, _ := s.Instance(Key{"default", "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
+		t.Fatalf("the instance is %s after %d steps", v.Conformance, v.Seq)
+	}
+	if perStep := perEntry / stepsPerEntry; perStep > budget {
+		t.Errorf("a step allocates %.2f times, want at most %v", perStep, budget)
+	}
+}

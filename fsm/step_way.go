@@ -5,7 +5,7 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// stepWay takes one request through the stages of take. "The order of steps" in doc.go has the reasons.
+// stepWay has what all stages of take know of a request: its instance, and its command. See "The order of steps" in doc.go for the reasons.
 type stepWay struct {
 	*Shard
 	rec *record
@@ -21,31 +21,33 @@ func (s *Shard) wayOf(rec *record, p *specState, c *statev1.Step) stepWay {
 }
 
 // take is the way of a plain step or an observation into a live instance. A step in order passes each stage once.
-func (w *stepWay) take(req request) Result {
+func (w *stepWay) take(req *request) Result {
 	// When did the step happen, and what proves it? (order_evidence.go)
 	req.evidence = w.gatherEvidence(req)
 
 	// Where does it belong? This stage only reads. (order_place.go)
-	place := w.findPlace(&req)
+	place := w.findPlace(req)
 
-	// What does it mean there? (step_way_judge.go) A place may be out of reach. Then the next best is tried. (order_fallback.go)
-	judged := w.judgeAt(place, req)
+	// What does it mean there? (step_way_judge.go)
+	judged := w.judgeAt(place, *req)
+
+	// If the place is out of reach, try the next best one. (order_fallback.go)
 	for judged.needsPlace {
-		place = w.fallBack(place, req)
-		judged = w.judgeAt(place, req)
+		place = w.fallBack(place, *req)
+		judged = w.judgeAt(place, *req)
 	}
 
 	// What does it change for the steps that were judged before it? (step_way_revise.go)
-	withdrawn := w.reviseOthers(judged)
+	withdrawn := w.reviseOthers(&judged)
 
 	// Store the record, and respond. (step_way_acknowledge.go)
-	return w.acknowledge(judged, withdrawn, &req)
+	return w.acknowledge(&judged, withdrawn, req)
 }
 
 // finish is the end of take, for a request that has needed no place.
 func (w *stepWay) finish(judged judgedStep, req *request) Result {
-	withdrawn := w.reviseOthers(judged)
-	return w.acknowledge(judged, withdrawn, req)
+	withdrawn := w.reviseOthers(&judged)
+	return w.acknowledge(&judged, withdrawn, req)
 }
 
 // storeStep stores a step that needs no place after all others. If it refuses the step, it has not changed the record.

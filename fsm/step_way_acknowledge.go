@@ -6,7 +6,7 @@ import (
 )
 
 // acknowledge responds to a request that was judged, and remembers the response for a retry.
-func (w *stepWay) acknowledge(judged judgedStep, withdrawn []uint64, req *request) (res Result) {
+func (w *stepWay) acknowledge(judged *judgedStep, withdrawn []uint64, req *request) (res Result) {
 	switch {
 	case judged.refused != nil:
 		return Result{Err: judged.refused}
@@ -25,12 +25,9 @@ func (w *stepWay) acknowledge(judged judgedStep, withdrawn []uint64, req *reques
 }
 
 // acknowledgeStep stores the record, which has the step of a request, and responds to the request.
-func (w *stepWay) acknowledgeStep(judged judgedStep, withdrawn []uint64, req *request) Result {
+func (w *stepWay) acknowledgeStep(judged *judgedStep, withdrawn []uint64, req *request) Result {
 	rec, in, seq := w.rec, w.in, judged.seq
-	st, t, afterForbidden := in.history.at(seq), judged.t, judged.afterForbidden
-	if judged.revision != nil {
-		t = *st.t
-	}
+	st, afterForbidden := in.history.at(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {
 		afterForbidden = w.p.afterForbidden(&in.history, seq, w.level)
 	}
@@ -54,7 +51,7 @@ func (w *stepWay) acknowledgeStep(judged judgedStep, withdrawn []uint64, req *re
 		*res = StepResult{Ref: StepRef{rec.key, in.incarnation, seq}, Effect: typesv1.Effect(judged.effect)}
 		return Result{Value: res}
 	}
-	w.answer(res, rec, done, t)
+	w.answer(res, rec, done, *st.t)
 	res.Duplicate = false
 	if len(withdrawn) > 0 {
 		res.withdrawn = new(withdrawn)

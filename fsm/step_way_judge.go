@@ -17,12 +17,11 @@ type judgedStep struct {
 	// revision has the step at its place, if that is not the end. The instance is still as it was then.
 	revision *revision
 
-	// t is the transition of a step that the instance has got at the end. The flags are also about such a step only.
-	t model.Transition
-	// movable is set if the step may take another place, and doubted if the order of the instance was in doubt before the step.
-	movable, doubted bool
-	// faulty is set if the step or its bridge is at fault, and afterForbidden if the bridge is forbidden.
-	faulty, afterForbidden bool
+	// movable is set for a step at the end that may still take another place. For such a step, doubted says whether the order of the
+	// instance was in doubt before it, and faulty whether it or its bridge is at fault.
+	movable, doubted, faulty bool
+	// afterForbidden is set for a step at the end whose bridge is forbidden.
+	afterForbidden bool
 
 	// rowsNoted is set if the instance has the row and the links of an observation. ofPast is what rules have found in its past.
 	rowsNoted bool
@@ -74,16 +73,17 @@ func (w *stepWay) judgePlainAtEnd(req *request) judgedStep {
 }
 
 // judgeLast adds a step to the instance after all others. If it refuses the step, it has not changed the record.
-func (w *stepWay) judgeLast(t model.Transition, req *request) judgedStep {
+func (w *stepWay) judgeLast(t model.Transition, req *request) (judged judgedStep) {
 	in := w.in
 	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
-	doubted := in.orderUnknown || in.reportedOverdue()
+	judged.doubted = in.orderUnknown || in.reportedOverdue()
 	if err := w.judgeStep(w.rec, w.p, t, *req); err != nil {
 		return refusedStep(err)
 	}
-	return judgedStep{
-		seq: in.seq, effect: req.effect, t: t,
-		movable: req.is(movable) && req.step != stepMissed, doubted: doubted,
-		faulty: req.afterForbidden || w.p.atFault(in.history.at(in.seq)), afterForbidden: req.afterForbidden,
+	judged.seq, judged.effect, judged.afterForbidden = in.seq, req.effect, req.afterForbidden
+	judged.movable = req.is(movable) && req.step != stepMissed
+	if judged.movable {
+		judged.faulty = req.afterForbidden || w.p.atFault(in.history.at(in.seq))
 	}
+	return judged
 }

@@ -25,18 +25,17 @@ func omissionsAt(level uint32) omissions {
 	}
 }
 
-// placeAsReleased returns the place that the level of the entry gives a step in place of today's.
-func (w *stepWay) placeAsReleased(at placement) placement {
-	if w.level < feature.AfterAllInReach {
+// keepToLevel turns today's place of a step into the one that a released level has found.
+func (at *placement) keepToLevel(level uint32) {
+	if level < feature.AfterAllInReach {
 		at.nearerBase = nil
 	}
-	if w.level < feature.StoppedByMigration {
+	if level < feature.StoppedByMigration {
 		at.crossesMigration = false
 	}
-	if w.level < feature.MissingSteps && at.precedesFault {
+	if level < feature.MissingSteps && at.precedesFault {
 		at.kind, at.precedesFault = atEnd, false
 	}
-	return at
 }
 
 // missAsReleased stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.

@@ -2,7 +2,7 @@ package fsm
 
 // reviseOthers changes the verdicts of the steps that were judged before a new one. It returns the steps of which it has withdrawn a
 // finding.
-func (w *stepWay) reviseOthers(judged judgedStep) (withdrawn []uint64) {
+func (w *stepWay) reviseOthers(judged *judgedStep) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
 		withdrawn = w.adopt(w.rec, judged.revision)
