@@ -53,7 +53,7 @@ func (h *history) own(seq uint64) {
 func (h *history) place(seq uint64) uint64 { return seq + uint64(h.at(seq).shift) }
 
 // maxShift bounds how far the place of a step is from its sequence number. A replay may add a step before each of its steps.
-const maxShift = 2*MaxReplayed + 2
+const maxShift = 2*maxPassed + 2
 
 // before returns the step that happened before a kept one, leaving out those that are set aside. It returns 0 if that is not kept.
 func (h *history) before(seq uint64) uint64 {

@@ -39,11 +39,14 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 			return err
 		}
 	}
+	if s.replaying != nil {
+		r = x.excuseUndecided(r)
+	}
 	r.time, r.given, r.kind, r.evidence, r.shift = s.entry.now, req.given, req.step, req.evidence, req.shift
 
 	// Has the step come in time?
 	if req.is(movable) && req.again == 0 && !req.bridged {
-		in.saveIfDue(p, in.seq)
+		s.saveIfDue(p, in)
 	}
 	wait := j.endWait(&r.step, &req)
 	req.wentLive = wait.wentLive

@@ -1,11 +1,8 @@
 package fsm
 
 import (
-	"cmp"
 	"math"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
@@ -223,8 +220,15 @@ func (x excuser) nameRule(f *typesv1.Finding, possiblyBroken uint64) {
 
 // editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
 func (in *instance) editPossible() *statev1.Possibilities {
-	in.possible = cmp.Or(proto.CloneOf(in.possible), &statev1.Possibilities{})
+	in.possible = copyOfPossibilities(in.possible)
 	return in.possible
+}
+
+// copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
+func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
+	return &statev1.Possibilities{
+		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
+	}
 }
 
 // mayHaveMet reports whether a finding is about a deadline or a timeout that a missing step may have met.
@@ -286,12 +290,17 @@ func (x excuser) excusesDeadline(f *typesv1.Finding) bool {
 	if len(x.in.missing) == 0 || !x.mayHaveMet(f) {
 		return false
 	}
+	x.dropDeadline(f)
+	x.excuse(f, possible.OfFinding(f))
+	return true
+}
+
+// dropDeadline lets the rules forget the deadline of a finding that is excused.
+func (x excuser) dropDeadline(f *typesv1.Finding) {
 	x.p.ruleSet.Drop(x.in.rules, f)
 	if x.in.rules != nil && !x.stands(rules.Overdue, f.Rule) {
 		x.in.rules.Late &^= 1 << uint(x.p.ruleSet.Index(f.Rule))
 	}
-	x.excuse(f, possible.OfFinding(f))
-	return true
 }
 
 // makeRoomForDeadlines excuses the deadlines that a step would open again, if a missing step before it may have met them. The step

@@ -32,7 +32,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	a.countFindings()
 	v.best.signs.AddTo(v.p.ruleCounts)
 	a.correctPassed(v.old.passed, v.best.passed)
-	for seq := v.base.Seq + 1; seq <= a.now.seq; seq++ {
+	for seq := range a.now.stepsAfter(v.base) {
 		a.compareTimeouts(seq)
 		a.noteRevision(seq)
 	}
@@ -56,8 +56,8 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	h := &a.now.history
 	h.ownedFrom = 0
 	s.beginIdle(v.p, a.now)
-	rec.window.Revise(rec.incarnation, h.at(v.base.Seq+1).time, func(e *requests.Request) {
-		if e.Seq <= v.base.Seq || !h.has(e.Seq) {
+	rec.window.Revise(rec.incarnation, h.at(firstAfter(v.base)).time, func(e *requests.Request) {
+		if !h.has(e.Seq) || !h.comesAfter(v.base, e.Seq) {
 			return
 		}
 		st := h.at(e.Seq)
@@ -176,7 +176,7 @@ func (a *adopter) keepWithdrawn(f *typesv1.Finding) {
 	}
 	st := a.now.history.at(f.Seq)
 	other := func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (f.Seq > a.base.Seq || faultOf(o) != faultOf(f))
+		return o.Kind == f.Kind && o.Rule == f.Rule && (a.now.history.comesAfter(a.base, f.Seq) || faultOf(o) != faultOf(f))
 	}
 	if !slices.ContainsFunc(st.findings.List(), other) && !(f.Kind == rules.Timeout && st.idled()) {
 		a.now.keep(f)
@@ -264,7 +264,7 @@ func (a *adopter) reportRun() {
 	}
 	for _, v := range a.now.trail.violations {
 		seq := v.record.GetSeq()
-		if seq > a.base.Seq && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
+		if a.now.history.comesAfter(a.base, seq) && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
 			a.reportViolations(a.p, a.key, a.now, []*violation{v})
 		}
 	}

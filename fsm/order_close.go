@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"iter"
+
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
@@ -38,6 +40,20 @@ func (st *step) isCloseTo(o *step, c closeness) bool {
 	endsTransaction := later.database != 0 // the other step may be a part of it
 	exact := c.exact && min(st.time, o.time) > c.exactSince
 	return !exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
+}
+
+// maxClose bounds the search for close steps, from the step that arrived last.
+const maxClose = 16
+
+// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
+func (in *instance) closeTo(next *step, seq uint64, c closeness) iter.Seq2[*step, uint64] {
+	return func(yield func(*step, uint64) bool) {
+		for n := seq; n > 1 && in.history.has(n) && seq-n < maxClose; n-- {
+			if st := in.history.at(n); st.isCloseTo(next, c) && !yield(st, n) {
+				return
+			}
+		}
+	}
 }
 
 // hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.

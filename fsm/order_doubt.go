@@ -61,30 +61,3 @@ func lessDoubt(apart int64, a, b *step) int64 {
 
 // againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
 func (e *evidence) againstTimes() bool { return e.choice()&timeline.AgainstTimes != 0 }
-
-// firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
-func (in *instance) firstThatMayFollow() uint64 {
-	h, first := &in.history, in.seq
-	last := h.at(in.seq).happened()
-	for seq := in.seq - 1; seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		st := h.at(seq)
-		if !st.passable() {
-			break
-		}
-		if doubt := st.doubt(); doubt > 0 && st.eventTime+doubt > last {
-			first = seq
-		}
-	}
-	return first
-}
-
-// tryDoubts tries the order that the steps have if the clocks in doubt are behind.
-func (o *orderSearch) tryDoubts() {
-	var inDoubt []int
-	for i := range o.steps {
-		if o.steps[i].Doubt > 0 {
-			inDoubt = append(inDoubt, i)
-		}
-	}
-	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
-}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -22,8 +20,8 @@ const maxMended = 16
 type avoided struct {
 	fault
 	name *possible.Deviation
-	// passed is the step that another one passes to avoid the fault.
-	passed uint64
+	// passing is the step that passes another one to avoid the fault.
+	passing uint64
 }
 
 // strays reports whether the fault is a forbidden step that changes the state.
@@ -32,34 +30,36 @@ func (f avoided) strays() bool {
 }
 
 // nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
-func (o *orderSearch) nameAvoided(plain orderSearch) {
-	if o.best == plain.best {
-		return
-	}
-	in := o.best.rec.live
-	for _, one := range o.avoidedSince(plain) {
-		in.possible = withPossible(in.possible, one.name)
-		for _, saved := range in.saved { // the replay has made those after its base
-			if saved.Seq > o.base.Seq && saved.Seq >= one.passed {
-				saved.Possible = withPossible(saved.Possible, one.name)
-			}
+func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
+	found, in := o.avoidedSince(plain, busy), o.best.rec.live
+	in.possible = withNames(in.possible, found)
+	for _, saved := range in.saved {
+		if saved.Seq > o.base.Seq { // the replay has made it
+			begun := slices.DeleteFunc(slices.Clone(found), func(f avoided) bool { return in.history.comesAfter(saved, f.passing) })
+			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
 }
 
-func withPossible(old *statev1.Possibilities, d *possible.Deviation) *statev1.Possibilities {
-	next := cmp.Or(proto.CloneOf(old), &statev1.Possibilities{})
-	next.Deviations = possible.List(next.Deviations).With(d)
+func withNames(old *statev1.Possibilities, faults []avoided) *statev1.Possibilities {
+	if len(faults) == 0 {
+		return old
+	}
+	next := copyOfPossibilities(old)
+	for _, f := range faults {
+		next.Deviations = possible.List(next.Deviations).With(f.name)
+	}
 	return next
 }
 
-// avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names.
-func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
+// avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
+// too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
+func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoided) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
 	var before, leading, moved []avoided // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
-			r = o.replay(plain.steps, list)
+			r = plain.replay(plain.steps, list)
 		}
 		place := 0
 		for list[place] == goal[place] {
@@ -75,7 +75,8 @@ func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 			faults = slices.DeleteFunc(faults, func(f avoided) bool { return indexOfFault(before, f) < 0 })
 		}
 		renewCauses(found, faults)
-		if mended == maxMended || onlyKnownRules(faults, found) {
+		atOnce := busy && !slices.ContainsFunc(faults, avoided.strays)
+		if mended == maxMended || atOnce || onlyKnownRules(faults, found) {
 			return withAvoided(found, faults)
 		}
 		before, leading = faults, untilWrongState(faults, &r.rec.live.history)
@@ -89,7 +90,7 @@ func (o *orderSearch) avoidedSince(plain orderSearch) (found []avoided) {
 // losesAName reports whether a replay would end a possible deviation only because the present version lacks its rule, as during a rollout.
 func (o *orderSearch) losesAName() bool {
 	return slices.ContainsFunc(o.rec.live.unproved(), func(d *possible.Deviation) bool {
-		return d.Rule != "" && possible.Newest(d) > o.base.Seq && o.p.ruleSet.Index(d.Rule) < 0
+		return d.Rule != "" && possible.Newest(d) >= firstAfter(o.base) && o.p.ruleSet.Index(d.Rule) < 0
 	})
 }
 
@@ -118,9 +119,30 @@ func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided)
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
 		name := r.nameOf(f)
 		name.Reason = reason
-		list = append(list, avoided{f, name, a})
+		list = append(list, avoided{f, name, b})
 	}
 	return list
+}
+
+// unmatched returns the faults that others do not match, one for one.
+func unmatched(faults, others []fault) (rest []fault) {
+	others = slices.Clone(others)
+	for _, f := range faults {
+		if i := slices.IndexFunc(others, f.matches); i < 0 {
+			rest = append(rest, f)
+		} else {
+			others = slices.Delete(others, i, i+1)
+		}
+	}
+	return rest
+}
+
+// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
+func (f fault) matches(o fault) bool {
+	if f.isOfDeadline() {
+		o.seq = f.seq
+	}
+	return o == f
 }
 
 // nameOf returns the possible deviation for a fault of a replay, without its reason.
@@ -206,7 +228,7 @@ func withAvoided(found, faults []avoided) []avoided {
 func renewCauses(found, faults []avoided) {
 	for _, f := range faults {
 		if i := indexOfFault(found, f); i >= 0 {
-			found[i].passed, found[i].name.Reason = f.passed, f.name.Reason
+			found[i].passing, found[i].name.Reason = f.passing, f.name.Reason
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/spexio/spex/internal/verdict/timeline"
+import (
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/timeline"
+)
 
 // reach says which steps of a history a new step comes before.
 type reach struct {
@@ -17,12 +20,20 @@ type reach struct {
 	suspect bool
 }
 
+// limit bounds the steps that reachOf looks at. A step that passes as many has no saved state in reach.
+func (r *reach) limit(level uint32) int {
+	if r.lowest == 0 || level < feature.Overlap {
+		return MaxReplayed
+	}
+	return maxPassed + 1
+}
+
 // reachOf walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
 // adoption stays first like any other beginning.
 func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, afterAdoption bool, level uint32) (r reach) {
 	h, lowest := &in.history, next.Seq
 	r.newest = len(req.missing) == 0
-	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
+	for seq, n := in.latest(), 0; h.has(seq) && n < r.limit(level); seq, n = h.before(seq), n+1 {
 		st := h.at(seq)
 		begins, untimed := seq == 1 && (st.kind != stepAdopted || afterAdoption), st.happened() == 0 && !st.is(movable)
 		if (begins || untimed) && r.lowest != 0 && !st.is(guessed) {

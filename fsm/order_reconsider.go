@@ -9,30 +9,73 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// An occasion is why the steps of an instance may need another order, although none has come late.
+type occasion struct {
+	// faulty is set if the last step is at fault, and doubted if the instance had left the order by time or was overdue before it.
+	faulty, doubted bool
+	// ofTimer is set if a deadline has passed, and no step has come.
+	ofTimer bool
+}
+
 // reconsider judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
 // It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reconsider(rec *record, p *specState, faulty bool) (withdrawn []uint64) {
+func (s *Shard) reconsider(rec *record, p *specState, why occasion) (withdrawn []uint64) {
 	in := rec.live
 	if !s.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
 		return nil
 	}
-	lowest := in.firstThatMayFollow()
-	if s.level >= feature.Reconsider {
-		lowest = min(lowest, in.firstThatMayBeMet())
+	var v *revision
+	if s.level < feature.Search {
+		v = s.reconsiderAsReleased(rec, p, why)
+	} else {
+		v = s.searchIfInDoubt(rec, p, why)
 	}
-	if s.level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p, in)))
-	}
-	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
-	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {
-		return nil
-	}
-	draft := *in
-	v := s.revise(rec, p, &draft, in.firstPlace(lowest))
-	if v == nil || v.refused != nil || v.sameOrder() {
+	if v == nil || v.refused != nil || v.changesNothing() {
 		return nil
 	}
 	return s.adopt(rec, v)
+}
+
+// searchIfInDoubt returns a revision of an instance as it is, or nil if all its faults are proved. Most are, and that takes no replay.
+func (s *judge) searchIfInDoubt(rec *record, p *specState, why occasion) *revision {
+	in := rec.live
+	c := prompt{place: in.seq, ofTimer: why.ofTimer}
+	met := in.firstThatMayBeMet()
+	if met != in.seq {
+		c.place = in.firstPlace(met)
+	} else if !p.hasRecentFault(in) {
+		return nil
+	}
+	open := s.inquire(p, in, in, c, in.seq).openFaults(nil)
+	if len(open) == 0 && met == in.seq && !p.faultyMoment(in) {
+		return nil
+	}
+	from := min(c.place, in.firstOfMoment())
+	for _, f := range open {
+		from = min(from, in.history.place(f.seq))
+	}
+	draft := *in
+	return s.search(rec, p, &draft, c, from)
+}
+
+// hasRecentFault reports whether a step that can be judged again may be at fault.
+func (p *specState) hasRecentFault(in *instance) bool {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if in.history.at(seq).mayBeAtFault() {
+			return true
+		}
+	}
+	return false
+}
+
+// firstOfMoment returns the first place in the transaction of the latest step.
+func (in *instance) firstOfMoment() uint64 {
+	h := &in.history
+	last, first := h.at(in.latest()), in.seq
+	for seq := in.latest(); h.has(seq) && in.seq-first < MaxReplayed && last.sameMoment(h.at(seq)); seq = h.before(seq) {
+		first = h.place(seq)
+	}
+	return first
 }
 
 // firstThatMayBeMet returns the first step that had missed a deadline in another order, if the step that arrived last is in time for
@@ -54,16 +97,6 @@ func (in *instance) firstThatMayBeMet() uint64 {
 		}
 	}
 	return first
-}
-
-// hasLateStep reports whether one of the steps that can be judged again has arrived late.
-func (in *instance) hasLateStep() bool {
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		if st := in.history.at(seq); st.is(arrivedLate|toldTwice) || !st.is(movable) {
-			return st.is(movable)
-		}
-	}
-	return false
 }
 
 // faultyMoment reports whether the latest step belongs to a transaction with several steps, of which one is at fault.

@@ -25,11 +25,11 @@ type event struct {
 	seq, bridge uint64
 }
 
-// eventsAfter returns the requests whose steps have sequence numbers above seq, in the order of their places.
-func (in *instance) eventsAfter(seq uint64, level uint32) []event {
-	events := make([]event, in.seq-seq)
-	for n := seq + 1; n <= in.seq; n++ {
-		events[in.history.place(n)-seq-1].seq = n
+// eventsAfter returns the requests whose steps come after a saved state, in the order of their places.
+func (in *instance) eventsAfter(base *statev1.SavedState, level uint32) []event {
+	events := make([]event, in.seq-base.Seq)
+	for seq := range in.stepsAfter(base) {
+		events[in.history.place(seq)-base.Seq-1].seq = seq
 	}
 	var bridge uint64
 	list := events[:0]
@@ -58,6 +58,11 @@ type replay struct {
 	signs  rules.Signs
 	// impossible has the steps whose times cannot be true.
 	impossible []uint64
+
+	// judging is the step of the event that is being judged.
+	judging uint64
+	// probes is set if only the faults of the replay matter.
+	probes bool
 }
 
 // noted is a finding of a replay.
@@ -79,6 +84,9 @@ func faultOf(f *typesv1.Finding) fault {
 	return fault{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
 }
 
+// isOfDeadline reports whether a fault is a missed deadline or a timeout.
+func (f fault) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
+
 // net returns how often a replay has found something, less its withdrawals.
 func (r *replay) net(what fault, silent bool) (n int) {
 	for _, f := range r.findings {
@@ -98,12 +106,7 @@ func (r *replay) net(what fault, silent bool) (n int) {
 func (r *replay) faults(p *specState, level uint32) (list []fault) {
 	h := &r.rec.live.history
 	for _, e := range r.events {
-		if p.forbids(h.at(e.seq)) || e.bridge != 0 && p.forbids(h.at(e.bridge)) {
-			list = append(list, fault{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
-		}
-		if h.at(e.seq).idled() {
-			list = append(list, fault{seq: e.seq, kind: rules.Timeout})
-		}
+		list = append(list, p.faultsAt(h, e)...)
 	}
 	for _, f := range r.findings {
 		metLater := level >= feature.Reconsider && f.Deadline != nil && r.net(f.fault, f.silent) <= 0
@@ -112,6 +115,22 @@ func (r *replay) faults(p *specState, level uint32) (list []fault) {
 		}
 	}
 	return list
+}
+
+// faultsAt returns the faults of an event that are no findings of rules.
+func (p *specState) faultsAt(h *history, e event) (list []fault) {
+	if p.forbidsEvent(h, e) {
+		list = append(list, fault{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
+	}
+	if h.at(e.seq).idled() {
+		list = append(list, fault{seq: e.seq, kind: rules.Timeout})
+	}
+	return list
+}
+
+// forbidsEvent reports whether the step of an event is forbidden, or its bridge.
+func (p *specState) forbidsEvent(h *history, e event) bool {
+	return p.forbids(h.at(e.seq)) || e.bridge != 0 && p.forbids(h.at(e.bridge))
 }
 
 // forbids reports whether the transition of a step is forbidden.
@@ -133,93 +152,142 @@ func (st *step) idled() bool {
 	return st.timedOut && !slices.ContainsFunc(st.findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
 }
 
-// replayFrom judges the events of an instance again, from a saved state. It changes neither the instance nor the record of its
-// identifier. The caller still has to let those deadlines pass that the timers have reported.
-func (s *judge) replayFrom(rec *record, p *specState, from *instance, base *statev1.SavedState, events []event) *replay {
+// A replayer judges the events of an instance again, one at a time. It changes neither the instance nor the record of its identifier.
+// The caller still has to let those deadlines pass that the timers have reported.
+type replayer struct {
+	*replay
+	judge *judge
+	p     *specState
+	in    *instance
+	progress
+}
+
+// progress is how far a replay has come.
+type progress struct {
+	// place is that of the last step, and highest the highest sequence number so far.
+	place, highest uint64
+	// latest is the latest time so far. complete is set unless a step so far lacks a cause.
+	latest   int64
+	complete bool
+}
+
+// beginReplay returns a replayer that has a copy of an instance in a saved state.
+func (s *judge) beginReplay(rec *record, p *specState, from *instance, base *statev1.SavedState, events []event) *replayer {
 	scratch, in := newInstance()
 	scratch.key, scratch.spec, scratch.earlier = rec.key, rec.spec, rec.earlier
 	*in = *from
-	in.history.own(base.Seq + 1)
-	for seq := base.Seq + 1; seq <= in.seq; seq++ {
+	x := &replayer{replay: &replay{rec: scratch, events: events}, judge: s, p: p, in: in}
+	if s.entry.level < feature.Overlap {
+		x.progress = in.progressAsReleased(base)
+	} else {
+		x.progress = in.progressAt(base)
+	}
+	in.history.own(firstAfter(base))
+	for seq := range from.stepsAfter(base) {
 		in.history.at(seq).shift = unplaced
 	}
 	in.resume(p, base)
 	if in.history.has(base.LastSeq) && in.history.at(base.LastSeq).idled() {
 		in.timedOut = base.LastSeq
 	}
-	r := &replay{rec: scratch, events: events}
-	now := s.entry.now
-	s.replaying = r
-	defer func() { s.replaying, s.entry.now = nil, now }()
-
-	place, highest := base.Seq, base.Seq
-	isNewest := !in.history.has(base.LastSeq) || in.history.at(base.LastSeq).is(newest)
-	latest := int64(math.MinInt64)
-	if base.LastSeq > 1 && in.history.has(base.LastSeq) {
-		latest = in.history.at(base.LastSeq).when(0, 0).Time
-	}
-	keptBack := s.keptBack(in, events)
-	for i := range events {
-		e := &events[i]
-		if place == highest && !in.stillToPlace(keptBack, latest) {
-			in.saveIfDue(p, place)
-		}
-		kept := *in.history.at(e.seq)
-		var room [2]planned
-		steps, err := s.planAgain(room[:0], rec.key, p, in.state, &kept)
-		if err != nil {
-			r.refused, r.stuck = err, e.seq
-			return r
-		}
-		bridged := len(steps) > 0 && steps[0].kind == stepMissed && !kept.bridges()
-		if bridged && e.bridge == 0 {
-			bridge := step{t: kept.t, time: now, given: kept.withoutData(), evidence: kept.of(steps[0], false), shift: unplaced}
-			in.addUnjudged(bridge, in.history.len()+1)
-			e.bridge = in.seq
-		}
-		if e.bridge != 0 {
-			place++
-			bridge := *in.history.at(e.bridge)
-			if bridged {
-				s.judgeAgain(scratch, p, e.bridge, place, &bridge, steps[0])
-				steps = steps[1:]
-			} else {
-				in.setAside(e.bridge, place, bridge)
-			}
-		}
-		place++
-		highest = max(highest, e.seq, e.bridge)
-		if e.seq > 1 {
-			at := kept.when(0, 0).Time
-			isNewest = isNewest && len(kept.rare.GetMissingCauses()) == 0
-			kept.mark(newest, isNewest && at >= latest)
-			latest = max(latest, at)
-		}
-		if len(steps) > 0 {
-			s.judgeAgain(scratch, p, e.seq, place, &kept, steps[0])
-		} else {
-			in.setAside(e.seq, place, kept)
-		}
-		in.orderUnknown = in.orderUnknown || kept.againstTimes()
-	}
-	return r
+	return x
 }
 
-// keptBack returns the steps of those events that stand later than their times say, because of the clocks.
-func (s *judge) keptBack(in *instance, events []event) (list []uint64) {
-	if s.entry.level < feature.Reconsider {
-		return nil
+// progressAt returns that of a saved state. It looks back to a step that has the latest time so far.
+func (in *instance) progressAt(base *statev1.SavedState) progress {
+	at, h := progress{place: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.history
+	for seq, n := base.LastSeq, 0; h.has(seq) && at.complete; seq, n = h.before(seq), n+1 {
+		st := h.at(seq)
+		if seq > 1 {
+			at.latest = max(at.latest, st.when(0, 0).Time)
+		}
+		if st.is(newest) {
+			break
+		}
+		at.complete = st.is(movable) && len(st.rare.GetMissingCauses()) == 0 && n < MaxReplayed
 	}
-	for _, e := range events {
-		if in.history.at(e.seq).againstTimes() {
+	return at
+}
+
+// replayAsItIs replays an instance in the order that it has. The replay saves no states.
+func (s *judge) replayAsItIs(rec *record, p *specState, base *statev1.SavedState) *replay {
+	x := s.beginReplay(rec, p, rec.live, base, rec.live.eventsAfter(base, s.entry.level))
+	for i := 0; i < len(x.events) && x.refused == nil; i++ {
+		x.take(&x.events[i])
+	}
+	return x.replay
+}
+
+// takeAll judges the events in their order, and saves states on the way.
+func (x *replayer) takeAll() {
+	keptBack, save := x.keptBack(), x.saveAtPlace
+	if x.judge.entry.level < feature.Overlap {
+		save = x.saveAsReleased
+	}
+	for i := 0; i < len(x.events) && x.refused == nil; i++ {
+		save(x.events[i:], keptBack)
+		x.take(&x.events[i])
+	}
+}
+
+// take judges an event next. It may give the event a bridge.
+func (x *replayer) take(e *event) {
+	s, in, now := x.judge, x.in, x.judge.entry.now
+	s.replaying, x.judging = x.replay, e.seq
+	defer func() { s.replaying, s.entry.now = nil, now }()
+
+	kept := *in.history.at(e.seq)
+	var room [2]planned
+	steps, err := s.planAgain(room[:0], x.rec.key, x.p, in.state, &kept)
+	if err != nil {
+		x.refused, x.stuck = err, e.seq
+		return
+	}
+	var bridging []planned
+	if len(steps) > 0 && steps[0].kind == stepMissed && !kept.bridges() {
+		bridging, steps = steps[:1], steps[1:]
+	}
+	if len(bridging) > 0 && e.bridge == 0 {
+		bridge := step{t: kept.t, time: now, given: kept.withoutData(), evidence: kept.of(bridging[0], false), shift: unplaced}
+		in.addUnjudged(bridge, in.history.len()+1)
+		e.bridge = in.seq
+	}
+	if e.bridge != 0 {
+		x.placeNext(e.bridge, *in.history.at(e.bridge), bridging)
+	}
+	if e.seq > 1 {
+		at := kept.when(0, 0).Time
+		x.complete = x.complete && len(kept.rare.GetMissingCauses()) == 0
+		kept.mark(newest, x.complete && at >= x.latest)
+		x.latest = max(x.latest, at)
+	}
+	x.placeNext(e.seq, kept, steps)
+	in.orderUnknown = in.orderUnknown || kept.againstTimes()
+}
+
+// placeNext gives a step the next place. Without a plan, the step did not happen there.
+func (x *replayer) placeNext(seq uint64, kept step, plan []planned) {
+	x.place++
+	x.highest = max(x.highest, seq)
+	if len(plan) > 0 {
+		x.judge.judgeAgain(x.rec, x.p, seq, x.place, &kept, plan[0])
+	} else {
+		x.in.setAside(seq, x.place, kept)
+	}
+}
+
+// keptBack returns the steps of the events that stand later than their times say.
+func (x *replayer) keptBack() (list []uint64) {
+	for _, e := range x.events {
+		if x.in.history.at(e.seq).againstTimes() {
 			list = append(list, e.seq)
 		}
 	}
 	return list
 }
 
-// stillToPlace reports whether a replay has yet to come to a step that is kept back from before a time. No state may be saved then:
-// a replay from that state would not see that the order is unknown.
+// stillToPlace reports whether a replay has yet to come to a step that is kept back from before a time. A replay from a state that
+// is saved then would not see that the order is unknown.
 func (in *instance) stillToPlace(keptBack []uint64, before int64) bool {
 	return slices.ContainsFunc(keptBack, func(seq uint64) bool {
 		st := in.history.at(seq)
@@ -251,8 +319,10 @@ func (s *judge) judgeAgain(rec *record, p *specState, seq, place uint64, kept *s
 	}
 	req.cause = in.history.latestOf(req.causes)
 	s.entry.now = kept.time
-	_ = s.judgeStep(rec, p, plan.t, req)                                // a look-up refuses nothing
-	if st := in.history.at(seq); kept.idled() && kept.t.To == st.t.To { // the next step withdraws it if it was in time
+	_ = s.judgeStep(rec, p, plan.t, req) // a look-up refuses nothing
+	st := in.history.at(seq)
+	stillIdles := kept.idled() && kept.t.To == st.t.To // the next step withdraws it if it was in time
+	if stillIdles && !(excuser{s, p, rec.key, in}).leavesIdlingUndecided(seq) {
 		st.timedOut, in.timedOut = true, seq
 	}
 }

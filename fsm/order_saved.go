@@ -1,10 +1,14 @@
 package fsm
 
 import (
+	"cmp"
+	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -13,10 +17,17 @@ import (
 // A replay begins at a saved state, or else before the first step. So a short instance saves nothing.
 
 const (
-	// MaxReplayed bounds the steps that a late step can pass, and so the work for it.
+	// MaxReplayed bounds the steps that a late step can pass, and so the work for it. It can pass more if those have happened within
+	// the last seconds of their instance.
 	MaxReplayed = 128
+	// maxPassed bounds the steps that it can pass then, and lastSeconds is that time.
+	maxPassed   = 512
+	lastSeconds = int64(10 * time.Second)
 	// The steps between two saved states are a quarter of the history limit, within these bounds.
 	minSavedApart, maxSavedApart = 8, 32
+	// denseSteps is among how many of the last steps a replay saves states as closely as that allows, since the next late step will
+	// probably belong there too.
+	denseSteps = 48
 )
 
 // beforeAll is the state before the first step.
@@ -34,6 +45,7 @@ type ordering struct {
 	possible *statev1.Possibilities
 	// exactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
 	exactSince int64
+	savings    savings
 }
 
 // latest returns the sequence number of the step that happened last, which has led to the state of the instance.
@@ -41,44 +53,122 @@ func (in *instance) latest() uint64 { return in.seq - in.behind }
 
 // record returns nil for the zero value.
 func (o *ordering) record() *statev1.OrderRecord {
-	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0
+	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0 && o.savings == savings{}
 	if inOrder && len(o.saved) == 0 && o.possible == nil {
 		return nil
 	}
-	return &statev1.OrderRecord{Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince}
+	return &statev1.OrderRecord{
+		Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince, SearchesPaidAt: o.savings.paidAt,
+	}
 }
 
 func restoreOrdering(r *statev1.OrderRecord) ordering {
-	return ordering{behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince()}
+	return ordering{
+		behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince(),
+		savings: savings{r.GetSearchesPaidAt()},
+	}
 }
 
-// saveIfDue saves the state of an instance before a movable step, if no earlier state would do, or if the last one is far back.
-// The instance has had its steps up to seq, and no others.
-func (in *instance) saveIfDue(p *specState, seq uint64) {
+// saveIfDue saves the state of an instance before a movable step is added, if no earlier state would do, or if the last one is far back.
+func (s *judge) saveIfDue(p *specState, in *instance) {
+	switch {
+	case !in.savingIsDue(in.seq, p.savedApart()):
+	case s.entry.level < feature.Overlap:
+		in.save(in.seq, in.keptAsReleased(in.seq))
+	default:
+		in.save(in.seq, in.keptAt(p, in.seq))
+	}
+}
+
+// savedApart returns the usual number of steps between two saved states.
+func (p *specState) savedApart() uint64 {
+	return uint64(min(max(historyLimit(p.definition)/4, minSavedApart), maxSavedApart))
+}
+
+// savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
+func (in *instance) savingIsDue(place, apart uint64) bool {
 	var since uint64
 	if n := len(in.saved); n > 0 {
 		since = in.saved[n-1].Seq
 	}
-	if seq == since {
-		return
+	return place != since && (in.isFixed(place) || place == in.migrated || place-since >= apart)
+}
+
+// isFixed reports whether no replay can begin before a step.
+func (in *instance) isFixed(seq uint64) bool {
+	return !in.history.has(seq) || !in.history.at(seq).passable()
+}
+
+// save adds the state of an instance at a place to the states that are kept, and returns it.
+func (in *instance) save(place uint64, kept []*statev1.SavedState) *statev1.SavedState {
+	var run statev1.InstanceRecord
+	in.trail.write(&run)
+	state := &statev1.SavedState{
+		Seq: place, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
+		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.possible,
 	}
-	fixed := !in.history.has(seq) || !in.history.at(seq).passable()
-	apart := uint64(min(max(historyLimit(p.definition)/4, minSavedApart), maxSavedApart))
-	if !fixed && seq != in.migrated && seq-since < apart {
-		return
+	in.saved = append(kept, state)
+	return state
+}
+
+// keptAt returns the saved states that stay once there is one at a place. The further back they are, the fewer stay.
+func (in *instance) keptAt(p *specState, place uint64) (kept []*statev1.SavedState) {
+	if in.isFixed(place) {
+		return nil
 	}
-	var kept []*statev1.SavedState
-	for _, old := range in.saved {
-		if !fixed && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.history.first {
+	for i, old := range in.saved {
+		next := place
+		if i+1 < len(in.saved) {
+			next = in.saved[i+1].Seq
+		}
+		spare := len(kept) > 0 && old.Seq != in.migrated && next-kept[len(kept)-1].Seq <= p.apartAtAge(in.seq-old.Seq)
+		if !spare && in.reaches(old, place) {
 			kept = append(kept, old)
 		}
 	}
-	var run statev1.InstanceRecord
-	in.trail.write(&run)
-	in.saved = append(kept, &statev1.SavedState{
-		Seq: seq, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
-		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.possible,
-	})
+	return kept
+}
+
+// apartAtAge returns how many steps may lie between the saved states that are some steps back.
+func (p *specState) apartAtAge(age uint64) uint64 {
+	switch {
+	case age <= denseSteps:
+		return minSavedApart
+	case age <= MaxReplayed+maxSavedApart:
+		return p.savedApart()
+	}
+	return 2 * maxSavedApart
+}
+
+// reaches reports whether a replay up to a place may begin at a saved state.
+func (in *instance) reaches(base *statev1.SavedState, place uint64) bool {
+	h, steps := &in.history, place-base.Seq
+	if firstAfter(base) < h.first || steps > maxPassed {
+		return false
+	}
+	return steps < MaxReplayed || h.has(base.LastSeq) && h.at(in.latest()).when(0, 0).Time-h.at(base.LastSeq).when(0, 0).Time <= lastSeconds
+}
+
+// saveAtPlace saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
+// not for ever: a busy instance may always have one.
+func (x *replayer) saveAtPlace(rest []event, keptBack []uint64) {
+	in, apart := x.in, x.p.savedApart()
+	if x.place > apart && len(rest) <= denseSteps {
+		apart = minSavedApart
+	}
+	if !in.savingIsDue(x.place, apart) {
+		return
+	}
+	midway := in.stillToPlace(keptBack, x.latest)
+	if midway && !in.savingIsDue(x.place, apart+minSavedApart) {
+		return
+	}
+	first := x.place + 1
+	for _, e := range rest {
+		first = min(first, e.seq, cmp.Or(e.bridge, e.seq))
+	}
+	state := in.save(x.place, in.keptAt(x.p, x.place))
+	state.Overlap, state.OrderUnknown = x.place+1-first, state.OrderUnknown || midway
 }
 
 // savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
@@ -129,23 +219,55 @@ func reachAfter(base *statev1.SavedState) reach {
 // firstAfter returns the lowest sequence number among the steps after a saved state.
 func firstAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
 
-// bases returns the states from which the steps from a place on can be judged again, the oldest first.
-func (in *instance) bases(place uint64) (list []*statev1.SavedState) {
-	floor := in.seq
-	for in.history.has(floor) && in.history.at(floor).passable() && in.seq-floor <= MaxReplayed {
-		if in.history.at(floor).shift == unplaced { // a replay before feature.LoneMissed has lost it
-			break
+// comesAfter reports whether a step has its place after a saved state.
+func (h *history) comesAfter(base *statev1.SavedState, seq uint64) bool {
+	if base.Overlap == 0 {
+		return seq > base.Seq
+	}
+	return seq >= firstAfter(base) && (!h.has(seq) || h.place(seq) > base.Seq)
+}
+
+// stepsAfter yields the steps after a saved state, in the order of their arrival.
+func (in *instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for seq := firstAfter(base); seq <= in.seq; seq++ {
+			if in.history.comesAfter(base, seq) && !yield(seq) {
+				return
+			}
 		}
-		floor--
 	}
-	if floor == 0 {
-		list = append(list, beforeAll)
+}
+
+// bases returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
+// steps back.
+func (in *instance) bases(place uint64) []*statev1.SavedState {
+	return in.basesWithin(place, func(base *statev1.SavedState) bool { return in.seq-base.Seq <= MaxReplayed+1 })
+}
+
+// basesInReach is bases with the states of the last seconds.
+func (in *instance) basesInReach(place uint64) []*statev1.SavedState {
+	return in.basesWithin(place, func(base *statev1.SavedState) bool {
+		return in.seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.seq)
+	})
+}
+
+func (in *instance) basesWithin(place uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
+	floor := in.seq
+	isOpen := func(base *statev1.SavedState) bool {
+		for floor >= firstAfter(base) && !in.isFixed(floor) && in.history.at(floor).shift != unplaced { // a replay before feature.LoneMissed has lost it
+			floor--
+		}
+		return floor < firstAfter(base)
 	}
-	for _, saved := range in.saved {
-		if floor <= saved.Seq && saved.Seq < place {
+	for _, saved := range slices.Backward(in.saved) {
+		if saved.Seq < place && inReach(saved) && isOpen(saved) {
 			list = append(list, saved)
 		}
 	}
+	if inReach(beforeAll) && isOpen(beforeAll) {
+		list = append(list, beforeAll)
+	}
+	slices.Reverse(list)
 	return list
 }
 
@@ -168,16 +290,19 @@ func (in *instance) wellPlaced() bool {
 	if in.behind != 0 && !h.has(in.latest()) {
 		return false
 	}
-	for _, base := range in.bases(in.seq + 1) {
+	if slices.ContainsFunc(in.saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
+		return false
+	}
+	for _, base := range in.basesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeAll || in.seq <= MaxReplayed+1 }) {
 		taken := make([]bool, in.seq-base.Seq)
-		for seq := base.Seq + 1; seq <= in.seq; seq++ {
+		for seq := range in.stepsAfter(base) {
 			i := h.place(seq) - base.Seq - 1
 			if i >= uint64(len(taken)) || taken[i] {
 				return false
 			}
 			taken[i] = true
 		}
-		if base.LastSeq > base.Seq {
+		if slices.Contains(taken, false) || h.comesAfter(base, base.LastSeq) {
 			return false
 		}
 	}

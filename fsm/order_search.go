@@ -1,357 +1,262 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/reorder"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// maxReplays bounds the orders that one revision tries.
-const maxReplays = 12
+// A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
+// there is none. That one is long, and an instance can afford only so many.
 
-// revision is an instance as it would be with a changed history. Nothing is changed until Shard.adopt.
-type revision struct {
-	p    *specState
-	base *statev1.SavedState
-	// old is the replay of the instance as it is, and best that of the changed history.
-	old, best *replay
-	// refused is set if the new step names no state, and its action leads to several at its place.
-	refused *Error
-	// missing is the reason of the mark that has led to the revision, if one has.
-	missing string
+const (
+	// shortWork is the budget of a short search for each of its steps, and longWork the most for a long search.
+	shortWork = 8
+	longWork  = 8192
+	// An instance begins with maxSavings, and each step saves savedPerStep.
+	maxSavings   = 4 * longWork
+	savedPerStep = 48
+)
+
+// savings is the work that an instance has left for long searches. The zero value has all.
+type savings struct {
+	// paidAt is the sequence number by which it has all again.
+	paidAt uint64
 }
 
-// revise judges a draft of an instance, in which the steps from a place on may have other places. It returns nil if it cannot.
-func (s *judge) revise(rec *record, p *specState, draft *instance, place uint64) *revision {
-	bases := draft.bases(place)
+func (v savings) at(seq uint64) int {
+	return maxSavings - int(v.paidAt-min(v.paidAt, seq))*savedPerStep
+}
+
+// suffice reports whether a long search is worth beginning.
+func (v savings) suffice(seq uint64) bool { return v.at(seq) >= longWork/2 }
+
+func (v savings) less(work int, seq uint64) savings {
+	if steps := uint64(max(work, 0) / savedPerStep); steps > 0 {
+		v.paidAt = max(v.paidAt, seq) + steps
+	}
+	return v
+}
+
+// An attempt is a search from one saved state.
+type attempt struct {
+	// orderSearch has the best order, and plain the order by version and time.
+	*orderSearch
+	plain *orderSearch
+	busy  bool
+	// open has the open faults that the best order still has, and proved those of them for which all ways have ended.
+	open, proved []fault
+	// rivals is the first place of a step that may change places with the step of an open fault.
+	rivals uint64
+	work   int
+}
+
+// search is revise from feature.Search on. It judges at least the steps from a place on again.
+func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, from uint64) *revision {
+	bases := draft.basesInReach(c.place)
 	if len(bases) == 0 {
 		return nil
 	}
-	o := s.newSearch(rec, p, draft, bases[len(bases)-1])
-	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
-		o = cmp.Or(s.newSearch(rec, p, draft, bases[0]), o)
+	bases = slices.DeleteFunc(bases, func(base *statev1.SavedState) bool { return base != bases[len(bases)-1] && base.Seq+MaxReplayed < from })
+	furthest, left := bases[0], draft.savings
+	try := func(base *statev1.SavedState) *attempt {
+		if base != furthest || !left.suffice(draft.seq) {
+			return s.attempt(rec, p, draft, c, base, 0)
+		}
+		return s.attempt(rec, p, draft, c, base, min(left.at(draft.seq), longWork))
 	}
+
+	a := try(draft.nearBase(bases, from))
+	if a == nil && draft.nearBase(bases, from) != bases[len(bases)-1] {
+		a = try(bases[len(bases)-1])
+	}
+	if a == nil {
+		return nil
+	}
+	if a.best.refused != nil {
+		return a.refusal()
+	}
+	if middle := lastBefore(bases, a.rivals); len(a.open) > 0 && a.busy && middle.Seq < a.base.Seq && middle != furthest {
+		a = a.or(try(middle))
+	}
+	conclusive := a.base == furthest
+	if conclusive {
+		left = left.less(a.work-a.shortBudget(), draft.seq)
+	} else if len(a.open) > 0 && left.suffice(draft.seq) {
+		long := try(furthest)
+		if long.isUsable() {
+			left = left.less(long.work+long.replayed(), draft.seq)
+		}
+		a = a.or(long)
+		conclusive = a == long || !long.isUsable()
+	}
+	return a.conclude(conclusive, left)
+}
+
+// lastBefore returns the last of some saved states before a place, or else the first one.
+func lastBefore(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
+	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= place })
+	if i < 0 {
+		i = len(bases)
+	}
+	return bases[max(i-1, 0)]
+}
+
+// maxRepented is the most steps against their times that a search goes back for.
+const maxRepented = 8
+
+// nearBase returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
+// times, it lies before them, since the reason may have gone.
+func (in *instance) nearBase(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
+	near := lastBefore(bases, place)
+	if !in.orderUnknown {
+		return near
+	}
+	h, first, against := &in.history, place, 0
+	for seq := in.seq; h.has(seq) && seq+denseSteps > place; seq-- {
+		if h.at(seq).againstTimes() {
+			first, against = min(first, h.place(seq)), against+1
+		}
+	}
+	if against > maxRepented {
+		return near
+	}
+	for _, base := range slices.Backward(bases) {
+		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
+		if base.Seq < first && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
+			return base
+		}
+	}
+	return bases[0]
+}
+
+// attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
+// state cannot be judged again.
+func (s *judge) attempt(rec *record, p *specState, draft *instance, c prompt, base *statev1.SavedState, budget int) *attempt {
+	o := s.newSearch(rec, p, draft, base)
 	if o == nil {
 		return nil
 	}
-	if r := o.best; r.refused != nil && r.stuck > rec.live.seq {
-		return &revision{refused: r.refused}
-	} else if r.refused != nil {
-		return nil
+	a := &attempt{orderSearch: o, plain: o}
+	if o.best.refused != nil {
+		return a
 	}
 	o.tryMoments()
-	plain := *o
-	o.tryDoubts()
-	byTime := *o
-	o.tryClocks()
-	if s.entry.level >= feature.CloseSteps {
-		o.trySwapsBeside(byTime)
+	if len(o.faults) == 0 && !p.hasRecentFault(o.best.rec.live) {
+		return a
 	}
-	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
-		return nil
+	q := s.inquire(p, o.best.rec.live, rec.live, c, base.Seq+1)
+	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
+	if slices.ContainsFunc(a.open, a.canExcuse) {
+		a.searchOrders(q, max(budget, a.shortBudget()))
 	}
-	if s.entry.level >= feature.Possible {
-		o.nameAvoided(plain)
-	}
-	return &o.revision
-}
-
-// orderSearch looks for the order with the fewest faults among those that the evidence allows.
-type orderSearch struct {
-	revision
-	judge *judge
-	rec   *record
-	draft *instance
-	// begins has the first step of the instance, if the replays judge it. events has the others in the order of arrival, and
-	// steps their evidence, with the choices of best.
-	begins, events []event
-	steps          []timeline.Step
-	// faults are those of best.
-	faults  []fault
-	replays int
-	// byTime is the arrangement of steps in which none keeps the order of arrival.
-	byTime []int
-	// gaveUp is set if trySwaps has reached its limit.
-	gaveUp bool
-}
-
-// newSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
-// the saved state cannot be judged again.
-func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *statev1.SavedState) *orderSearch {
-	was := rec.live
-	o := &orderSearch{revision: revision{p: p, base: base}, judge: s, rec: rec, draft: draft}
-	if was.adopted && base == beforeAll { // only the history tells what its adoption has found
-		o.old = s.replayAdopted(rec, p)
-	} else {
-		o.old = s.replayFrom(rec, p, was, base, was.eventsAfter(base.Seq, s.entry.level))
-	}
-	if o.old == nil || o.old.refused != nil {
-		return nil
-	}
-	s.expireLike(o.old, p, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.rules, d) != nil })
-	mayDiffer := base.Seq < was.migrated || s.wasSetBack(was, base.Seq+1)
-	if mayDiffer && (!o.reproduces() || o.losesAName()) {
-		return nil
-	}
-	o.events = draft.eventsAfter(base.Seq, s.entry.level)
-	slices.SortFunc(o.events, func(a, b event) int { return draft.compareArrivals(a.seq, b.seq) })
-	if base == beforeAll {
-		o.begins, o.events = o.events[:1], o.events[1:]
-	}
-	o.steps = make([]timeline.Step, len(o.events))
-	for i, e := range o.events {
-		o.steps[i] = draft.history.at(e.seq).when(e.seq, p.rules.tolerance)
-		o.steps[i].Choice &^= timeline.AgainstTimes
-	}
-	o.byTime = timeline.Arrange(o.steps)
-	o.best = o.replay(o.steps, o.byTime)
-	if o.best.refused == nil {
-		o.faults = o.faultsOf(o.best)
-	}
-	return o
-}
-
-// wasSetBack reports whether a restore may have changed the time of a step since it was judged.
-func (s *judge) wasSetBack(in *instance, seq uint64) bool {
-	if s.entry.level < feature.ReplayAfterReset || s.lastRestore.state.GetSetBackFrom() == 0 {
-		return false
-	}
-	return in.history.has(seq) && in.history.at(seq).time <= s.lastRestore.ended
-}
-
-// replayAdopted is the replay of an adopted instance as it is, from its first step on. It returns nil if there is none.
-func (s *judge) replayAdopted(rec *record, p *specState) *replay {
-	was := rec.live
-	r := &replay{rec: rec.copy()}
-	if was.seq > 1 {
-		if len(was.saved) == 0 || was.saved[0].Seq != 1 {
-			return nil
-		}
-		r = s.replayFrom(rec, p, was, was.saved[0], was.eventsAfter(1, s.entry.level))
-	}
-	for _, f := range was.history.at(1).findings.List() {
-		if f.Kind == rules.Unchecked || was.seq == 1 && !f.Withdrawn {
-			r.findings = append(r.findings, noted{Finding: f, fault: faultOf(f)})
+	a.rivals = draft.seq
+	for _, f := range a.open {
+		if i := q.index(f.seq); i >= 0 {
+			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].place)
 		}
 	}
-	if was.seq > 1 { // the replay has begun after these had passed
-		for _, f := range p.ruleSet.Reported(was.saved[0].Rules) {
-			r.findings = append(r.findings, noted{Finding: f, fault: faultOf(f)})
-		}
-	}
-	return r
+	a.proved = slices.DeleteFunc(a.proved, func(f fault) bool { return a.isNearBase(q, f) })
+	return a
 }
 
-// compareArrivals orders two steps by their arrival. A step that two have told of counts from when its source did.
-func (in *instance) compareArrivals(a, b uint64) int {
-	x, y := in.history.at(a), in.history.at(b)
-	joinedA, joinedB := x.rare.GetJoinedAfter(), y.rare.GetJoinedAfter()
-	switch c := cmp.Compare(max(a, joinedA), max(b, joinedB)); {
-	case a == 1 || b == 1:
-		return cmp.Compare(a, b)
-	case c != 0:
-		return c
-	case joinedA != joinedB:
-		return cmp.Compare(joinedA, joinedB)
-	}
-	return cmp.Or(cmp.Compare(x.happened(), y.happened()), cmp.Compare(a, b))
+func (a *attempt) shortBudget() int { return shortWork * (len(a.events) + minSavedApart) }
+
+// replayed returns the work of the replays of an attempt.
+func (a *attempt) replayed() int { return (a.replays + 1) * len(a.events) }
+
+// canExcuse reports whether the step of a fault is among those that the attempt judges again.
+func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
+
+// isNearBase reports whether the order before the saved state may be to blame for a fault, in an instance that is so busy that this
+// order was chosen among many.
+func (a *attempt) isNearBase(q *inquiry, f fault) bool {
+	i := q.index(f.seq)
+	return a.busy && i >= 0 && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
 }
 
-// reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
-// does the difference between two replays say what to withdraw.
-func (o *orderSearch) reproduces() bool {
-	was, again := o.rec.live, o.old.rec.live
-	standing := func(st *step) (list []fault) {
-		for _, f := range st.findings.List() {
-			if !f.Withdrawn && !standsForFinding(f) {
-				list = append(list, faultOf(f))
-			}
-		}
-		return list
-	}
-	for seq := o.base.Seq + 1; seq <= was.seq; seq++ {
-		a, b := was.history.at(seq), again.history.at(seq)
-		stored, found := standing(a), standing(b)
-		if !o.p.sameRuling(a, b) || a.idled() != b.idled() || len(stored) != len(found) || !subset(stored, found) {
-			return false
-		}
-	}
-	replaced := func(d *statev1.RuleDeadline) bool { return d.Unreported || len(d.Earlier) > 0 }
-	lacksAlike := was.rules.GetIncomplete() == again.rules.GetIncomplete() && proto.Equal(was.rules.GetPartial(), again.rules.GetPartial())
-	return lacksAlike && proto.Equal(was.rules.GetRecall(), again.rules.GetRecall()) && !slices.ContainsFunc(was.rules.GetDeadlines(), replaced)
-}
-
-func subset(some, all []fault) bool {
-	return !slices.ContainsFunc(some, func(f fault) bool { return !slices.Contains(all, f) })
-}
-
-// improves reports whether an order has only some faults of the best one, and no others.
-func (o *orderSearch) improves(faults []fault) bool {
-	if o.judge.entry.level < feature.SameDeadline {
-		return len(faults) < len(o.faults) && subset(faults, o.faults)
-	}
-	return len(faults) < len(o.faults) && len(unmatched(faults, o.faults)) == 0
-}
-
-// unmatched returns the faults that others do not match, one for one. Two missed deadlines match whichever steps have opened them.
-func unmatched(faults, others []fault) (rest []fault) {
-	others = slices.Clone(others)
+// searchOrders makes the best order that package reorder finds the best one of the attempt.
+func (a *attempt) searchOrders(q *inquiry, budget int) {
+	plain, arranged := a.plain, a.arrangement(a.best)
+	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f fault) bool { return !f.isOfDeadline() && f.seq == 1 })
+	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
 	for _, f := range faults {
-		i := slices.IndexFunc(others, func(o fault) bool {
-			if f.kind == rules.Overdue || f.kind == rules.Timeout {
-				o.seq = f.seq
-			}
-			return o == f
-		})
-		if i < 0 {
-			rest = append(rest, f)
-		} else {
-			others = slices.Delete(others, i, i+1)
+		step := len(arranged)
+		if !f.isOfDeadline() {
+			step = q.index(f.seq) - (q.Len() - len(arranged))
+		}
+		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
+	}
+	res := reorder.Run(problem, newProber(plain, &q.recent, faults))
+	a.work = res.Work
+	if res.Order != nil {
+		a.orderSearch = plain.rearranged(arranged, res.Order)
+	}
+	for i, f := range faults {
+		if res.Verdicts[i] == reorder.Avoided {
+			a.open = slices.DeleteFunc(a.open, func(open fault) bool { return open == f })
+		} else if res.Verdicts[i] == reorder.Proved {
+			a.proved = append(a.proved, f)
 		}
 	}
-	return rest
 }
 
-// replay judges the draft in an arrangement, which follows from the choices of steps.
-func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
-	o.replays++
-	draft := *o.draft
-	events := append(make([]event, 0, len(o.events)+1), o.begins...)
-	for _, i := range arranged {
-		e := o.events[i]
-		events = append(events, e)
-		if st := *draft.history.at(e.seq); st.choice() != steps[i].Choice {
-			if draft.history.ownedFrom == 0 {
-				draft.history.own(o.base.Seq + 1)
-			}
-			st.choose(steps[i].Choice)
-			draft.history.set(e.seq, st)
-		}
+// rearranged returns a search whose best order has the steps of an arrangement in another order.
+func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
+	next, list := *o, make([]int, len(order))
+	for place, i := range order {
+		list[place] = arranged[i]
 	}
-	r := o.judge.replayFrom(o.rec, o.p, &draft, o.base, events)
-	o.judge.expireLike(r, o.p, func(_ *statev1.RuleDeadline, f *typesv1.Finding) bool { return o.old.net(faultOf(f), false) > 0 })
-	return r
+	next.steps = slices.Clone(o.steps)
+	for _, i := range timeline.Passed(list, arranged) {
+		next.steps[i].Choice |= timeline.Overtaken
+	}
+	next.best = next.replay(next.steps, list)
+	next.faults = next.faultsOf(next.best)
+	return &next
 }
 
-// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
-// Otherwise each report would make the other order look better, without an end.
-func (o *orderSearch) faultsOf(r *replay) []fault {
-	list, s, in := r.faults(o.p, o.judge.entry.level), o.judge, r.rec.live
-	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
-		return list
+func (a *attempt) isUsable() bool { return a != nil && a.best.refused == nil }
+
+// or returns an attempt from an earlier state, unless that has failed, or has given up with more faults.
+func (a *attempt) or(further *attempt) *attempt {
+	if !further.isUsable() || len(further.open) > len(a.open) && !subset(further.open, further.proved) {
+		return a
 	}
-	if len(in.rules.GetDeadlines()) > 0 {
-		o.p.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-			if d.Due < s.entry.now {
-				list = append(list, faultOf(f))
-			}
-			return false
-		})
-	}
-	s.beginIdle(o.p, in)
-	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
-		list = append(list, fault{seq: in.latest(), kind: rules.Timeout})
-	}
-	return list
+	return further
 }
 
-// reportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
-func (in *instance) reportedOverdue() bool {
-	return in.timedOut != 0 && in.timedOut == in.latest() || anyOverdue(in.rules)
-}
-
-// try changes the choices of some steps. It keeps the change if the instance then has only some of its faults, and no others.
-func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
-	if len(o.faults) == 0 || o.replays >= maxReplays {
-		return
-	}
-	steps, changed := slices.Clone(o.steps), false
-	for _, i := range indexes {
-		steps[i].Choice = change(steps[i].Choice)
-		changed = changed || steps[i].Choice != o.steps[i].Choice
-	}
-	if !changed {
-		return
-	}
-	arranged := timeline.Arrange(steps)
-	if !timeline.Tolerated(steps, arranged, o.byTime) {
-		o.replays++
-		return
-	}
-	r := o.replay(steps, arranged)
-	if r.refused != nil {
-		return
-	}
-	if faults := o.faultsOf(r); o.improves(faults) {
-		o.best, o.steps, o.faults = r, steps, faults
-	}
-}
-
-// tryMoments tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
-// They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
-func (o *orderSearch) tryMoments() {
-	if len(o.faults) == 0 {
-		return
-	}
-	for _, moment := range slices.Backward(timeline.Moments(o.steps, timeline.Arrange(o.steps))) {
-		var keepers []int
-		for _, i := range moment {
-			if o.p.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
-				keepers = append(keepers, i)
-			}
-		}
-		if !slices.ContainsFunc(moment, o.atFault) || len(keepers) == len(moment) {
+// conclude returns the revision with the best order. What is still open is undecided, unless a conclusive attempt has proved it.
+func (a *attempt) conclude(conclusive bool, left savings) *revision {
+	for _, f := range a.open {
+		if conclusive && slices.Contains(a.proved, f) {
 			continue
 		}
-		for _, choice := range []timeline.Choice{0, timeline.First, timeline.Last} {
-			if choice != timeline.Last || slices.ContainsFunc(keepers, o.atFault) {
-				o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
+		for _, own := range a.faults {
+			if own.matches(f) && a.canExcuse(own) {
+				a.undecided = append(a.undecided, own)
 			}
 		}
 	}
-}
-
-// atFault reports whether the best order has a fault at the step with an index.
-func (o *orderSearch) atFault(i int) bool {
-	return slices.ContainsFunc(o.faults, func(f fault) bool { return f.seq == o.steps[i].Seq })
-}
-
-// tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and
-// for one after the other, the newest first.
-func (o *orderSearch) tryClocks() {
-	if len(o.faults) == 0 {
-		return
+	reordered := a.orderSearch != a.plain
+	if len(a.undecided) > 0 {
+		a.best = a.replay(a.steps, a.arrangement(a.best))
 	}
-	doubtful := timeline.Doubtful(o.steps)
-	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
-	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.history.at(o.steps[i].Seq).asArrived() })
-	o.try(had, asArrived)
-	o.try(doubtful, asArrived)
-	for _, i := range slices.Backward(doubtful) {
-		if len(doubtful) > 1 {
-			o.try([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
-		}
+	if a.overrulesEarlierVersion() {
+		return nil
 	}
+	if reordered {
+		a.nameAvoided(a.plain, a.busy)
+	}
+	a.best.rec.live.savings = left
+	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
+	return &a.revision
 }
 
-// asArrived reports whether a step keeps the order of arrival against the times.
-func (e *evidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }
-
-// sameOrder reports whether a revision leaves all steps where they are.
-func (v *revision) sameOrder() bool {
-	return slices.Equal(v.old.events, v.best.events) && v.old.rec.live.orderUnknown == v.best.rec.live.orderUnknown
-}
-
-// addsNothing reports whether the request for a new step turns out to be no step at its place.
-func (v *revision) addsNothing(seq uint64) bool {
-	h := &v.best.rec.live.history
-	i := slices.IndexFunc(v.best.events, func(e event) bool { return e.seq == seq })
-	return h.at(seq).kind == stepSetAside && v.best.events[i].bridge == 0
+// hadUndecided reports whether a step that is judged again had an undecided fault.
+func (a *attempt) hadUndecided() bool {
+	return slices.ContainsFunc(a.events, func(e event) bool { return len(a.draft.history.at(e.seq).rare.GetUndecided()) > 0 })
 }

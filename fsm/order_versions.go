@@ -18,7 +18,7 @@ func (a *adopter) keepVersions() {
 	if a.was.migrated == 0 {
 		return
 	}
-	for seq := a.base.Seq + 1; seq <= a.was.migrated; seq++ {
+	for seq := firstAfter(a.base); seq <= a.was.migrated; seq++ {
 		a.keepRulingVersion(seq)
 	}
 	for _, n := range slices.Concat(a.best.findings, a.old.findings) {
@@ -57,7 +57,7 @@ func (a *adopter) keepFindingVersion(what fault) {
 // withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
 func (a *adopter) withdrawEarlierViolations(rec *record) {
 	changed := func(v *statev1.RunViolationRecord) bool {
-		return v.GetSeq() > a.base.Seq && a.now.history.has(v.GetSeq()) && !a.unchanged(v.GetSeq())
+		return a.now.history.has(v.GetSeq()) && a.now.history.comesAfter(a.base, v.GetSeq()) && !a.unchanged(v.GetSeq())
 	}
 	earlier := slices.Clone(rec.earlier)
 	for i, old := range earlier {
@@ -72,9 +72,9 @@ func (a *adopter) withdrawEarlierViolations(rec *record) {
 // overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
 func (o *orderSearch) overrulesEarlierVersion() bool {
 	h := &o.best.rec.live.history
-	for seq := max(o.base.Seq+1, h.first); seq <= o.rec.live.migrated; seq++ {
+	for seq := max(firstAfter(o.base), h.first); seq <= o.rec.live.migrated; seq++ {
 		st := h.at(seq)
-		if !o.p.forbids(st) {
+		if !o.p.forbids(st) || !h.comesAfter(o.base, seq) {
 			continue
 		}
 		earlier, _ := o.judge.erasOf(o.rec).at(seq, o.p, nil)

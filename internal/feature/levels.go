@@ -226,8 +226,6 @@ const (
 	// OwnDeadlines: a mark ends a deadline early only for a step that opens it again, and doubts about the present state excuse no
 	// timeout of an earlier stay.
 	OwnDeadlines = 12
-	// SameDeadline: a missed deadline is the same fault in two orders, whichever step has opened it.
-	SameDeadline = 12
 	// Search: one search looks for another order step by step, and leaves a possible deviation if it gives up.
 	Search = 12
 	// Overlap: a saved state is that at a place, also if late steps overlap there.

@@ -8,8 +8,6 @@ package possible
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -140,8 +138,7 @@ func (l List) With(d *Deviation) List {
 		seqs = slices.Delete(seqs, 1, 1+len(seqs)-maxSteps)
 	}
 	l = slices.Clone(l)
-	l[i] = proto.CloneOf(l[i])
-	l[i].Seqs = seqs
+	l[i] = &Deviation{Kind: l[i].Kind, Transition: l[i].Transition, Rule: l[i].Rule, Reason: l[i].Reason, Seqs: seqs}
 	return l
 }
 

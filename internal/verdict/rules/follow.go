@@ -10,8 +10,7 @@ import (
 
 // follow notes the previous values and the key that the step gives to a rule.
 func (c *check) follow(r *rule) {
-	changes := func(operand *typesv1.Instruction) bool { return c.has(operand.Field) || c.owes(operand.Field) }
-	changesValue := slices.ContainsFunc(r.previous, changes)
+	changesValue := slices.ContainsFunc(r.previous, c.changes)
 	if !changesValue && !c.namesKey(r) {
 		return
 	}
@@ -32,7 +31,7 @@ func (c *check) follow(r *rule) {
 		return
 	}
 	for i, v := range r.recall(make([]recalled, 0, 2), e.values, lostOf(entries, r)) {
-		if operand := r.previous[i]; changes(operand) {
+		if operand := r.previous[i]; c.changes(operand) {
 			v = c.after(operand, v)
 		}
 		values = appendRecalled(values, v)

@@ -6,8 +6,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -265,14 +263,6 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 
 func (c *check) result() Result {
 	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.possiblyBroken}
-}
-
-// Clone returns a copy of a state that shares nothing with it.
-func Clone(state *statev1.RuleState) *statev1.RuleState {
-	if state == nil {
-		return nil
-	}
-	return proto.CloneOf(state)
 }
 
 // Concerns reports whether Check may do anything for a step with this action and target.

@@ -72,6 +72,12 @@ func ByState(code []*typesv1.Instruction) func(state string) (applies, exempts b
 	}
 }
 
+// ReadsAnyState is ReadsState, but also for the states after the steps that the rule sums up.
+func (s *Set) ReadsAnyState(name string) bool {
+	i := s.Index(name)
+	return i >= 0 && slices.ContainsFunc(Instructions(s.rules[i].GetProgram()), func(in *typesv1.Instruction) bool { return in.GetOp() == "state" })
+}
+
 // ReadsState reports whether the rule with a name reads the state.
 func (s *Set) ReadsState(name string) bool {
 	i := s.Index(name)

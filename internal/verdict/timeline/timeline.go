@@ -2,7 +2,10 @@
 // nothing about verdicts. State machines store its results, so a change of any result raises the feature level.
 package timeline
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Step is the evidence about when a step happened. Times are Unix nanoseconds.
 type Step struct {
@@ -42,7 +45,7 @@ const (
 	Last
 	// Later puts a step at the end of its Doubt.
 	Later
-	// Overtaken marks a step that stands behind a close step which the times put after it. Arrange disregards it.
+	// Overtaken marks a step that stands behind a step which the times put after it. Arrange disregards it.
 	Overtaken
 
 	// AgainstTimes has the choices for which the times are no evidence.
@@ -122,9 +125,46 @@ func Doubtful(steps []Step) (list []int) {
 }
 
 // Arrange returns the indexes of steps in the order in which they happened. The steps are in the order of arrival, which decides
-// ties. The work is quadratic in their number.
+// ties.
 func Arrange(steps []Step) []int {
 	steps = withLaterTimes(steps)
+	list := sorted(steps)
+	if list == nil {
+		list = byAllEvidence(steps)
+	}
+	for _, moment := range Moments(steps, list) {
+		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].inMoment() - steps[b].inMoment() })
+	}
+	return list
+}
+
+// sorted is byAllEvidence for steps that have only times, or only versions of one row besides. It returns nil for other steps.
+func sorted(steps []Step) []int {
+	list := make([]int, len(steps))
+	for i := range steps {
+		s := &steps[i]
+		causedByOne := slices.ContainsFunc(s.Causes, func(cause uint64) bool { return cause > 1 }) // the beginning is never arranged
+		onlyVersions := s.Source == steps[0].Source && (s.Source == 0 || s.OnlyByVersion)
+		if causedByOne || !onlyVersions || s.Misdated || s.Choice&AsArrived != 0 {
+			return nil
+		}
+		list[i] = i
+	}
+	slices.SortStableFunc(list, func(a, b int) int {
+		return cmp.Or(steps[a].compareVersions(&steps[b]), cmp.Compare(steps[a].Time, steps[b].Time))
+	})
+	return list
+}
+
+func (s *Step) compareVersions(o *Step) int {
+	if s.Source == 0 {
+		return 0
+	}
+	return slices.Compare(s.Version[:], o.Version[:])
+}
+
+// byAllEvidence is Arrange without the choices within moments. The work is quadratic in the number of steps.
+func byAllEvidence(steps []Step) []int {
 	waits := func(i, k int) bool {
 		s, o := &steps[i], &steps[k]
 		return i != k && (s.Follows(o, i > k) || i > k && s.staysBehind(o))
@@ -156,9 +196,6 @@ func Arrange(steps []Step) []int {
 				waiting[i]--
 			}
 		}
-	}
-	for _, moment := range Moments(steps, list) {
-		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].inMoment() - steps[b].inMoment() })
 	}
 	return list
 }

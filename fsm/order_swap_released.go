@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
@@ -10,26 +9,10 @@ import (
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
-// The times of close steps of different processes prove no order. If an instance is correct with such steps swapped, it follows
-// that order, and has a possible deviation.
+// The levels below feature.Search swap close steps if an instance is correct then, and replay each order that they try.
 
-const (
-	// maxSwaps bounds the orders with swapped steps that one revision tries.
-	maxSwaps = 24
-	// maxClose bounds the search for close steps, from the step that arrived last.
-	maxClose = 16
-)
-
-// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
-func (in *instance) closeTo(next *step, seq uint64, c closeness) iter.Seq2[*step, uint64] {
-	return func(yield func(*step, uint64) bool) {
-		for n := seq; n > 1 && in.history.has(n) && seq-n < maxClose; n-- {
-			if st := in.history.at(n); st.isCloseTo(next, c) && !yield(st, n) {
-				return
-			}
-		}
-	}
-}
+// maxSwaps bounds the orders with swapped steps that one revision tries.
+const maxSwaps = 24
 
 // firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
 // faulty, the steps before it count too, since their order may be to blame.

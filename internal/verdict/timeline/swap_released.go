@@ -4,26 +4,9 @@ import (
 	"encoding/binary"
 	"iter"
 	"slices"
-	"time"
 )
 
-// closeness is how far apart two processes may stamp their steps in the wrong order, even by one clock: a process takes the time
-// after its commit, when the next process is at work already.
-const closeness = int64(100 * time.Millisecond)
-
-// Close reports whether two times are too close to prove an order. A time in whole seconds stands for all of that second.
-func Close(a, b int64) bool {
-	const second = int64(time.Second)
-	a, b = min(a, b), max(a, b)
-	return b-closeness <= a || a%second == 0 && b-second < a
-}
-
-// Tied reports whether two exact times prove no order. A time in whole seconds or milliseconds stands for all of that unit.
-func Tied(a, b int64) bool {
-	a, b = min(a, b), max(a, b)
-	within := func(unit time.Duration) bool { return a%int64(unit) == 0 && b-int64(unit) < a }
-	return a == b || within(time.Millisecond) || within(time.Second)
-}
+// This file has the swaps of close steps that the levels below feature.Search try.
 
 // Swappable reports whether nothing proves the order of two steps, which it gets as indexes.
 type Swappable func(a, b int) bool

@@ -1,0 +1,174 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Most faults need no search. An earlier step has settled them, or they are plainly faults in any order. The others are open.
+
+// A prompt is the change that has led to a revision.
+type prompt struct {
+	// place is the first place that it touches.
+	place uint64
+	// ofEvidence is set for a late step, a twin or a mark, and ofTimer for a deadline that has passed. Otherwise a step has come in order.
+	ofEvidence, ofTimer bool
+}
+
+// An inquiry tells which faults among the recent steps of an instance are open.
+type inquiry struct {
+	recent
+	prompt
+	// was is the instance as it is stored.
+	was *instance
+	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
+	last, edge int
+}
+
+// inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
+func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
+	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was}
+	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
+	if q.last >= 0 {
+		q.edge = min(q.edge, q.firstRival(q.last))
+	}
+	if c.ofEvidence && !q.isBusy() { // the change may remove all that spoke against another order of much earlier steps
+		q.edge = 0
+	}
+	return q
+}
+
+// openFaults returns those that are open among the faults of a replay, and among those that the history has besides.
+func (q *inquiry) openFaults(replayed []fault) (open []fault) {
+	all := slices.Clone(replayed)
+	for i := range q.steps {
+		all = q.appendFaults(all, i)
+	}
+	for _, f := range all {
+		i := q.index(f.seq)
+		if i >= 0 && !q.isSettled(f, i) && !q.inAnyOrder(f, i) {
+			open = append(open, f)
+		}
+	}
+	return open
+}
+
+// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
+func (st *step) mayBeAtFault() bool {
+	return st.verdict != typesv1.Verdict_VERDICT_OK || st.findings != nil || st.timedOut || len(st.rare.GetUndecided()) > 0
+}
+
+// appendFaults adds those faults of a step to a list that it lacks, also the undecided ones.
+func (q *inquiry) appendFaults(list []fault, i int) []fault {
+	st := &q.steps[i]
+	if !st.mayBeAtFault() && st.bridge == 0 {
+		return list
+	}
+	add := func(f fault) {
+		if !slices.Contains(list, f) {
+			list = append(list, f)
+		}
+	}
+	for _, f := range q.p.faultsAt(&q.in.history, event{st.when.Seq, st.bridge}) {
+		add(f)
+	}
+	for _, f := range st.findings.List() {
+		if f.Kind != rules.Unchecked && !f.Withdrawn {
+			add(faultOf(f))
+		}
+	}
+	for _, f := range st.rare.GetUndecided() {
+		add(fault{seq: st.when.Seq, kind: f.Kind, rule: f.Rule})
+	}
+	return list
+}
+
+// isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it.
+func (q *inquiry) isSettled(f fault, i int) bool {
+	if q.steps[i].isUndecided(f.kind, f.rule) {
+		return !q.was.savings.suffice(q.was.seq) && !q.mayBeTouched(i)
+	}
+	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
+}
+
+// stands reports whether the stored instance is accused of a fault.
+func (q *inquiry) stands(f fault) bool {
+	h := &q.was.history
+	if !h.has(f.seq) {
+		return false
+	}
+	if found := q.was.storedFinding(f); found != nil {
+		return !found.Withdrawn
+	}
+	if f.kind == ledger.Step {
+		return q.p.forbids(h.at(f.seq)) || q.p.afterForbidden(h, f.seq, q.level)
+	}
+	return f.kind == rules.Timeout && h.at(f.seq).idled()
+}
+
+// mayBeTouched reports whether a step may change places with one from the edge on.
+func (q *inquiry) mayBeTouched(i int) bool {
+	for k := q.edge; k < len(q.steps); k++ {
+		if k <= i || q.mayChangePlaces(i, k) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
+func (q *inquiry) mayHaveMissed(f fault, i int) bool {
+	if q.ofTimer || q.last <= 0 || q.moves(q.last) || q.clashesWith(f, i)(q.last) {
+		return true
+	}
+	found := q.was.storedFinding(f)
+	if found == nil {
+		return i == q.last-1
+	}
+	return found.Deadline.AsTime().UnixNano() >= q.steps[q.last-1].when.NotAfter
+}
+
+// inAnyOrder reports whether the step i plainly has a fault in each order. It may have although the result is false.
+func (q *inquiry) inAnyOrder(f fault, i int) bool {
+	if q.races == 0 || q.besideMarks() {
+		return q.races == 0
+	}
+	st, table := q.steps[i].step, q.p.table()
+	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.p.accepted.Len() == 0 {
+		return true
+	}
+	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || slices.ContainsFunc(q.steps, func(st recentStep) bool { return st.isDerived() })
+	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())
+	if byValues && q.p.ruleSet.BreaksInAnyOrder(q.in.rules, f.rule, &q.recent, i) {
+		return true
+	}
+	clashes := q.clashesWith(f, i)
+	return q.inOneOrder(func(k int) bool {
+		isCause := slices.Contains(st.rare.GetCauses(), q.steps[k].when.Seq)
+		return k == i || isCause || readsState && q.moves(k) || clashes(k)
+	})
+}
+
+// clashesWith returns whether a step may change what the rule of a fault remembers at the step i.
+func (q *inquiry) clashesWith(f fault, i int) func(k int) bool {
+	own := q.contactsOf(i).With(q.p.ruleSet.Index(f.rule))
+	return func(k int) bool { return len(own) > 0 && own.Clash(q.contactsOf(k)) }
+}
+
+// statesAreProved reports whether each step finds the same state in each order.
+func (q *inquiry) statesAreProved() bool {
+	for i := range q.steps {
+		if !q.moves(i) {
+			continue
+		}
+		for k := range q.steps {
+			if k != i && q.mayChangePlaces(i, k) {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,203 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/reorder"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// A prober is the reorder.Judge for an instance. It is a replay that can take its steps back, so no second judge can drift from the first.
+type prober struct {
+	*replayer
+	o *orderSearch
+	// order has the events of the search in the plain order. They are the last steps of recent.
+	order  []event
+	recent *recent
+	// plain has the faults of the problem.
+	plain []fault
+	// causes has the steps that others name, and past is a hash of what they have led to and of the missed deadlines so far.
+	causes []uint64
+	past   uint64
+	frames []frame
+}
+
+// A frame has what a step changes, as it was before.
+type frame struct {
+	progress
+	state          string
+	rules          *statev1.RuleState
+	possible       *statev1.Possibilities
+	last, timedOut uint64
+	past           uint64
+	findings       int
+	// event is nil for the end. steps has its step, its bridge and the last step.
+	event *event
+	steps [3]step
+}
+
+// newProber returns the judge for the steps of a search, which has them in the plain order so far.
+func newProber(o *orderSearch, r *recent, plain []fault) *prober {
+	j := &prober{o: o, recent: r, plain: plain}
+	events := slices.Clone(o.begins)
+	for _, i := range o.arrangement(o.best) {
+		events = append(events, o.events[i])
+		j.causes = append(j.causes, o.steps[i].Causes...)
+	}
+	j.replayer, j.order = o.beginReplay(o.steps, events), events[len(o.begins):]
+	j.probes = true
+	if len(o.begins) > 0 {
+		j.take(&events[0])
+	}
+	return j
+}
+
+// Take implements reorder.Judge.
+func (j *prober) Take(i int) reorder.Outcome {
+	in := j.in
+	f := frame{
+		progress: j.progress, state: in.state, rules: in.rules, possible: in.possible, last: in.latest(), timedOut: in.timedOut, past: j.past,
+		findings: len(j.findings),
+	}
+	if i < len(j.order) {
+		f.event = &j.order[i]
+	}
+	for n, seq := range f.touched() {
+		if in.history.has(seq) {
+			f.steps[n] = *in.history.at(seq)
+		}
+	}
+	j.frames = append(j.frames, f)
+	in.rules = rules.Clone(in.rules)
+	if f.event == nil {
+		return j.end()
+	}
+	j.take(f.event)
+	if j.refused != nil {
+		return reorder.Outcome{Worse: true}
+	}
+	outcome := j.outcomeOf(j.faultsSince(&f))
+	outcome.State = j.fingerprint()
+	return outcome
+}
+
+func (f *frame) touched() [3]uint64 {
+	if f.event == nil {
+		return [3]uint64{2: f.last}
+	}
+	return [3]uint64{f.event.seq, f.event.bridge, f.last}
+}
+
+// Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
+func (j *prober) Undo() {
+	f, in := &j.frames[len(j.frames)-1], j.in
+	for n, seq := range f.touched() {
+		switch was := f.steps[n]; {
+		case !in.history.has(seq):
+		case was.t == nil: // the step has made this bridge
+			in.history.at(seq).shift = unplaced
+		case was != *in.history.at(seq):
+			in.history.set(seq, was)
+		}
+	}
+	in.state, in.rules, in.possible, in.behind, in.timedOut = f.state, f.rules, f.possible, in.seq-f.last, f.timedOut
+	j.progress, j.past, j.findings, j.passed, j.refused = f.progress, f.past, j.findings[:f.findings], j.passed[:0], nil
+	j.frames = j.frames[:len(j.frames)-1]
+}
+
+// faultsSince returns the faults of the step of a frame. A later step may withdraw a missed deadline, so those count only at the end.
+func (j *prober) faultsSince(f *frame) (faults []fault) {
+	h := &j.in.history
+	if j.p.forbidsEvent(h, *f.event) {
+		faults = append(faults, fault{seq: f.event.seq, kind: ledger.Step})
+	}
+	for _, found := range j.findings[f.findings:] {
+		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
+		case found.Kind == rules.Broken:
+			faults = append(faults, found.fault)
+		case found.isOfDeadline() && found.Withdrawn:
+			j.past -= hash
+		case found.isOfDeadline():
+			j.past += hash
+		}
+	}
+	if h.has(f.last) && h.at(f.last).idled() {
+		j.past++
+	}
+	if slices.Contains(j.causes, f.event.seq) {
+		j.past += xxhash.Sum64String(j.in.state) * (2*f.event.seq + 1)
+	}
+	return faults
+}
+
+// end returns the outcome with the missed deadlines of a whole order.
+func (j *prober) end() reorder.Outcome {
+	j.o.expireAsBefore(j.replay)
+	return j.outcomeOf(slices.DeleteFunc(j.o.faultsOf(j.replay), func(f fault) bool { return !f.isOfDeadline() }))
+}
+
+// outcomeOf matches faults with those of the plain order, one for one.
+func (j *prober) outcomeOf(faults []fault) reorder.Outcome {
+	outcome := reorder.Outcome{Work: 1 + rules.Weight(j.in.rules)}
+	for _, f := range faults {
+		i := slices.Index(j.plain, f)
+		if i < 0 || slices.Contains(outcome.Faults, i) {
+			i = j.spareMatch(f, faults, outcome.Faults)
+		}
+		if i < 0 {
+			outcome.Worse = true
+		} else {
+			outcome.Faults = append(outcome.Faults, i)
+		}
+	}
+	return outcome
+}
+
+// spareMatch returns a fault of the plain order that matches one of some faults, and that none of the others has or needs, or -1.
+func (j *prober) spareMatch(f fault, all []fault, matched []int) int {
+	for i, other := range j.plain {
+		if f.matches(other) && !slices.Contains(matched, i) && !slices.Contains(all, other) {
+			return i
+		}
+	}
+	return -1
+}
+
+// fingerprint returns reorder.Outcome.State.
+func (j *prober) fingerprint() uint64 {
+	in := j.in
+	hash := xxhash.Sum64String(in.state)
+	add := func(more uint64) { hash = hash*31 + more }
+	add(rules.Fingerprint(in.rules))
+	add(j.past)
+	for _, name := range slices.Concat(in.possible.GetStates(), in.possible.GetActions()) {
+		add(xxhash.Sum64String(name))
+	}
+	readsLastStep := j.p.rules.timeout != 0 || len(in.missing) > 0 || in.history.has(in.latest()) && in.history.at(in.latest()).database != 0
+	if readsLastStep {
+		add(in.latest())
+	}
+	return hash
+}
+
+// among returns the index that a step of the search has among the recent steps.
+func (j *prober) among(i int) int { return j.recent.Len() - len(j.order) + i }
+
+// Unordered implements reorder.Judge.
+func (j *prober) Unordered(earlier, later int) bool {
+	return j.recent.unordered(j.among(earlier), j.among(later))
+}
+
+// Harmless implements reorder.Judge.
+func (j *prober) Harmless(step, other int) bool {
+	r, i, k := j.recent, j.among(step), j.among(other)
+	if r.moves(i) || r.besideMarks() || slices.Contains(j.causes, j.order[step].seq) {
+		return false
+	}
+	own := r.contactsOf(i)
+	return !own.Write() || !r.moves(k) && !own.Clash(r.contactsOf(k))
+}

@@ -1,0 +1,192 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/timeline"
+)
+
+// recent has the last requests of an instance that can be judged again, in their order. It tells whose order is proved, and whose
+// order matters. Steps are its indexes. It is valid until the judge makes the next one.
+type recent struct {
+	p     *specState
+	in    *instance
+	level uint32
+	close closeness
+	steps []recentStep
+	// races counts the steps whose order with the step before them is not proved. Without such a step, the whole order is.
+	races int
+}
+
+type recentStep struct {
+	*step
+	when timeline.Step
+	// place is that of its bridge, if it has one.
+	place, bridge uint64
+	// contacts is nil until it is needed.
+	contacts rules.Contacts
+}
+
+// maxCalmRaces is the most races among the recent steps of an instance that is not busy.
+const maxCalmRaces = 16
+
+// recentSteps returns the last MaxReplayed steps, or more if that takes in a place.
+func (s *judge) recentSteps(p *specState, in *instance, from uint64) recent {
+	r := recent{p: p, in: in, level: s.entry.level, close: s.closeness(p, in)}
+	h := &in.history
+	first := max(min(from, in.seq-min(in.seq, MaxReplayed)), 2)
+	all := slices.Grow(s.recent[:0], int(in.seq+1-min(first, in.seq+1)))[:in.seq+1-min(first, in.seq+1)]
+	clear(all)
+	for seq, missing := in.seq, len(all); missing > 0 && !in.isFixed(seq) && h.at(seq).shift != unplaced; seq-- {
+		if place := h.place(seq); place >= first {
+			all[place-first] = recentStep{step: h.at(seq), when: h.at(seq).when(seq, p.rules.tolerance), place: place}
+			missing--
+		}
+	}
+	s.recent, r.steps = all, all[:0]
+	var bridge uint64
+	for _, st := range all {
+		switch {
+		case st.step == nil: // a step that cannot be judged again, so that no step before it can
+			r.steps = r.steps[:0]
+		case st.belongsToNext(r.level):
+			bridge = st.when.Seq
+		case bridge != 0:
+			st.place, st.bridge, bridge = st.place-1, bridge, 0
+			fallthrough
+		default:
+			r.steps = append(r.steps, st)
+		}
+	}
+	for i := 1; i < len(r.steps); i++ {
+		if r.mayChangePlaces(i-1, i) {
+			r.races++
+		}
+	}
+	return r
+}
+
+func (r *recent) isBusy() bool { return r.races > maxCalmRaces }
+
+// index returns the step with a sequence number, or -1.
+func (r *recent) index(seq uint64) int {
+	if !r.in.history.has(seq) {
+		return -1
+	}
+	i := r.firstFrom(r.in.history.place(seq)+1) - 1
+	if i < 0 || r.steps[i].when.Seq != seq {
+		return -1
+	}
+	return i
+}
+
+// firstFrom returns the first step at a place or after it.
+func (r *recent) firstFrom(place uint64) int {
+	i, _ := slices.BinarySearchFunc(r.steps, place, func(st recentStep, place uint64) int { return int(int64(st.place - place)) })
+	return i
+}
+
+// unordered reports whether nothing proves the order of two steps.
+func (r *recent) unordered(i, k int) bool {
+	a, b := &r.steps[i], &r.steps[k]
+	if b.when.Time < a.when.Time {
+		a, b = b, a
+	}
+	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.is(toldTwice) || b.is(toldTwice))
+	isClose := a.isCloseTo(b.step, r.close)
+	if !isClose && !mayBeInDoubt {
+		return false
+	}
+	overtaken := r.in.compareArrivals(a.when.Seq, b.when.Seq) > 0
+	if a.when.Follows(&b.when, overtaken) || b.when.Follows(&a.when, !overtaken) {
+		return false
+	}
+	return isClose || a.when.InDoubt(&b.when, overtaken, a.when.Doubt > 0 && a.hasProcessOf(b.step, r.close))
+}
+
+// mayChangePlaces is unordered, but also for the steps of one transaction.
+func (r *recent) mayChangePlaces(i, k int) bool {
+	return r.steps[i].sameMoment(r.steps[k].step) || r.unordered(i, k)
+}
+
+// firstRival returns the first step that may change places with a step, or else that step itself.
+func (r *recent) firstRival(i int) int {
+	for k := 0; k < i && r.races > 0; k++ {
+		if r.mayChangePlaces(k, i) {
+			return k
+		}
+	}
+	return i
+}
+
+// inOneOrder reports whether the order of the steps for which a condition holds is proved.
+func (r *recent) inOneOrder(counts func(i int) bool) bool {
+	next := -1
+	for i := len(r.steps) - 1; i >= 0 && r.races > 0; i-- {
+		if !counts(i) {
+			continue
+		}
+		if next >= 0 && r.mayChangePlaces(i, next) {
+			return false
+		}
+		next = i
+	}
+	return true
+}
+
+// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
+func (st *step) isDerived() bool { return st.kind != stepReported || st.is(namedFrom) }
+
+// moves reports whether a step may change the state, at its place or at another one.
+func (r *recent) moves(i int) bool {
+	st, table := r.steps[i].step, r.p.table()
+	if st.isDerived() || st.t.From != st.t.To || st.is(namedState) || table.Moves(st.t.Action) {
+		return true
+	}
+	return len(r.p.definition.GetParts()) > 0 && !table.OnlyStays(st.t.Action)
+}
+
+func (r *recent) contactsOf(i int) rules.Contacts {
+	st := &r.steps[i]
+	if st.contacts == nil {
+		var seen rules.Step
+		r.Load(i, &seen)
+		st.contacts = append(rules.Contacts{}, r.p.ruleSet.ContactsOf(&seen)...)
+	}
+	return st.contacts
+}
+
+// besideMarks reports whether missing steps may lie among the steps. The order of any two steps can matter then.
+func (r *recent) besideMarks() bool {
+	if len(r.in.missing) == 0 || len(r.steps) == 0 {
+		return false
+	}
+	return len(r.in.missing.After(r.steps[0].when.NotAfter)) > 0 || len(r.in.possible.GetStates()) > 0
+}
+
+// Len implements rules.Neighbours.
+func (r *recent) Len() int { return len(r.steps) }
+
+// Load implements rules.Neighbours.
+func (r *recent) Load(i int, seen *rules.Step) {
+	st := &r.steps[i]
+	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.t.Action, st.t.To, st.data
+	seen.EventTime, seen.Arrived, seen.ID, seen.Meta = st.eventTime, st.arrived(), r.in.id, r.in.meta
+	seen.HeedsLeftOut = r.level >= feature.LeftOut
+	if st.kind == stepSetAside {
+		seen.Action, seen.Data = rules.NoAction, ""
+	}
+}
+
+// Side implements rules.Neighbours.
+func (r *recent) Side(i, k int) rules.Side {
+	switch {
+	case r.mayChangePlaces(i, k):
+		return rules.EitherSide
+	case i < k:
+		return rules.Before
+	}
+	return rules.After
+}

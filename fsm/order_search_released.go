@@ -1,0 +1,117 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/timeline"
+)
+
+// The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
+// arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
+
+// reviseAsReleased is revise below feature.Search.
+func (s *judge) reviseAsReleased(rec *record, p *specState, draft *instance, place uint64) *revision {
+	bases := draft.bases(place)
+	if len(bases) == 0 {
+		return nil
+	}
+	o := s.newSearch(rec, p, draft, bases[len(bases)-1])
+	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
+		o = cmp.Or(s.newSearch(rec, p, draft, bases[0]), o)
+	}
+	if o == nil {
+		return nil
+	}
+	if o.best.refused != nil {
+		return o.refusal()
+	}
+	o.tryMoments()
+	o.tryDoubts()
+	byTime := *o
+	o.tryClocks()
+	if s.entry.level >= feature.CloseSteps {
+		o.trySwapsBeside(byTime)
+	}
+	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+		return nil
+	}
+	return &o.revision
+}
+
+// reconsiderAsReleased is searchIfInDoubt below feature.Search.
+func (s *judge) reconsiderAsReleased(rec *record, p *specState, why occasion) *revision {
+	in, faulty := rec.live, why.faulty || why.doubted || why.ofTimer
+	lowest := in.firstThatMayFollow()
+	if s.entry.level >= feature.Reconsider {
+		lowest = min(lowest, in.firstThatMayBeMet())
+	}
+	if s.entry.level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p, in)))
+	}
+	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
+	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {
+		return nil
+	}
+	draft := *in
+	return s.reviseAsReleased(rec, p, &draft, lowest)
+}
+
+// hasLateStep reports whether one of the steps that can be judged again has arrived late.
+func (in *instance) hasLateStep() bool {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); st.is(arrivedLate|toldTwice) || !st.is(movable) {
+			return st.is(movable)
+		}
+	}
+	return false
+}
+
+// firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
+func (in *instance) firstThatMayFollow() uint64 {
+	h, first := &in.history, in.seq
+	last := h.at(in.seq).happened()
+	for seq := in.seq - 1; seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		st := h.at(seq)
+		if !st.passable() {
+			break
+		}
+		if doubt := st.doubt(); doubt > 0 && st.eventTime+doubt > last {
+			first = seq
+		}
+	}
+	return first
+}
+
+// tryDoubts tries the order that the steps have if the clocks in doubt are behind.
+func (o *orderSearch) tryDoubts() {
+	var inDoubt []int
+	for i := range o.steps {
+		if o.steps[i].Doubt > 0 {
+			inDoubt = append(inDoubt, i)
+		}
+	}
+	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
+}
+
+// tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and
+// for one after the other, the newest first.
+func (o *orderSearch) tryClocks() {
+	if len(o.faults) == 0 {
+		return
+	}
+	doubtful := timeline.Doubtful(o.steps)
+	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
+	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.history.at(o.steps[i].Seq).asArrived() })
+	o.try(had, asArrived)
+	o.try(doubtful, asArrived)
+	for _, i := range slices.Backward(doubtful) {
+		if len(doubtful) > 1 {
+			o.try([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
+		}
+	}
+}
+
+// asArrived reports whether a step keeps the order of arrival against the times.
+func (e *evidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }

@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
+// the fault, until another search decides it.
+
+// isUndecided reports whether a search has given up about a fault of the step.
+func (e *evidence) isUndecided(kind typesv1.ReportKind, rule string) bool {
+	return slices.ContainsFunc(e.rare.GetUndecided(), func(f *statev1.UndecidedFault) bool { return f.Kind == kind && f.Rule == rule })
+}
+
+// leaveUndecided lets the step seq remember its own among some faults, and no others.
+func (e *evidence) leaveUndecided(seq uint64, faults []fault) {
+	var own []*statev1.UndecidedFault
+	for _, f := range faults {
+		if f.seq == seq {
+			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule})
+		}
+	}
+	if len(own)+len(e.rare.GetUndecided()) > 0 {
+		e.editRare().Undecided = own
+	}
+}
+
+// nameUndecided gives the instance the possible deviation for an undecided fault.
+func (x excuser) nameUndecided(d *possible.Deviation) {
+	x.name(d, possible.SearchLimit, false)
+	x.in.orderUnknown = true
+}
+
+// excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
+func (x excuser) excuseUndecided(r ruling) ruling {
+	seq := x.replaying.judging
+	if !x.in.history.at(seq).isUndecided(ledger.Step, "") || !x.p.forbids(&r.step) {
+		return r
+	}
+	x.nameUndecided(possible.OfStep(*r.judged, seq))
+	return ruling{step: step{t: r.t, verdict: typesv1.Verdict_VERDICT_OK}, judged: r.t}
+}
+
+// withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
+func (x excuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
+	st := x.in.history.at(x.in.latest())
+	var kept []*typesv1.Finding
+	for _, f := range res.Findings {
+		if f.Kind != rules.Broken || !st.isUndecided(f.Kind, f.Rule) {
+			kept = append(kept, f)
+			continue
+		}
+		res.State.Broken &^= 1 << x.p.ruleSet.Index(f.Rule) &^ wasBroken
+		x.nameUndecided(possible.OfFinding(f))
+	}
+	res.Findings = kept
+	return res
+}
+
+// leavesDeadlineUndecided is excusesDeadline for a deadline that is undecided.
+func (x excuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
+	missed := f.Deadline != nil && !f.Withdrawn
+	if !missed || !x.in.history.has(f.Seq) || !x.in.history.at(f.Seq).isUndecided(f.Kind, f.Rule) {
+		return false
+	}
+	x.dropDeadline(f)
+	x.nameUndecided(possible.OfFinding(f))
+	return true
+}
+
+// leavesIdlingUndecided is leavesDeadlineUndecided for the transition timeout after a step.
+func (x excuser) leavesIdlingUndecided(seq uint64) bool {
+	if !x.in.history.has(seq) || !x.in.history.at(seq).isUndecided(rules.Timeout, "") {
+		return false
+	}
+	if x.in.rules != nil {
+		x.in.rules.IdleDue = 0
+	}
+	x.nameUndecided(possible.OfTimeout(x.in.history.at(seq).t.To, seq))
+	return true
+}

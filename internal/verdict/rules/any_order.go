@@ -1,0 +1,164 @@
+package rules
+
+import (
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A busy instance has too many orders to try them all. But most wrong steps are wrong for each value that their rule could have read.
+// A count or a sum lies between two bounds, and a last value is that of one of a few steps.
+
+// maxReadings bounds the combinations of last values that BreaksInAnyOrder tries.
+const maxReadings = 256
+
+// A Side says where a step stands in relation to another one, by all that is proved.
+type Side uint8
+
+// The sides.
+const (
+	Before Side = iota
+	EitherSide
+	After
+)
+
+// Neighbours are the latest steps of an instance, in an order that fits the evidence.
+type Neighbours interface {
+	Len() int
+	// Load fills in a step as rules see it.
+	Load(i int, st *Step)
+	// Side says where the step i stands in relation to the step k.
+	Side(i, k int) Side
+}
+
+// BreaksInAnyOrder reports whether the step i breaks a rule in each order of its neighbours. False means nothing. The state has all
+// these steps, and no order may change their actions, or a state that the rule reads.
+func (s *Set) BreaksInAnyOrder(state *statev1.RuleState, name string, steps Neighbours, i int) bool {
+	index := s.Index(name)
+	if index < 0 || state == nil || len(s.rules[index].ForEvery) > 0 {
+		return false
+	}
+	v := vicinity{rule: s.rules[index], steps: steps, at: i}
+	v.own, v.other = check{Step: &Step{}, set: s, state: state}, check{Step: &Step{}, set: s}
+	steps.Load(i, v.own.Step)
+	var why *cause
+	v.key, why = v.own.key(v.rule)
+	if why != nil {
+		return false
+	}
+	choices := v.choices()
+	readings := 1
+	for _, intervals := range choices {
+		readings = min(readings*len(intervals), maxReadings+1)
+	}
+	return 0 < readings && readings <= maxReadings && v.breaksFor(make([]interval, 0, len(choices)), choices)
+}
+
+// vicinity is a step that a rule checks, among its neighbours.
+type vicinity struct {
+	*rule
+	steps Neighbours
+	at    int
+	key   string
+	// own has the step, and other the neighbour that was looked at last.
+	own, other check
+}
+
+// choices returns what each element of memory.values may be. An element has no choice if that is unknown.
+func (v *vicinity) choices() (all [][]interval) {
+	totals, _ := v.own.totals(nil, v.rule, findEntry(v.own.state.Totals, v.index, v.key))
+	for i, total := range v.own.readable(v.rule, totals) {
+		if isLast(v.totals[i]) {
+			all = append(all, v.lastValues(v.totals[i]))
+		} else {
+			all = append(all, v.bounds(v.totals[i], total))
+		}
+	}
+	for _, operand := range v.previous {
+		all = append(all, v.lastValues(operand))
+	}
+	return all
+}
+
+// gives returns what the neighbour i adds to a count or a sum, or leaves as a last value. The value is unknown if its key is.
+func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, concerns bool) {
+	c := &v.other
+	v.steps.Load(i, c.Step)
+	ofAnyAction := operand.Op == "previous"
+	if ofAnyAction && !c.changes(operand) || !ofAnyAction && c.Action != operand.Action {
+		return given, false
+	}
+	switch key, why := c.key(v.rule); {
+	case why != nil:
+		return value{unknown: why}, true
+	case key != v.key:
+		return given, false
+	case ofAnyAction:
+		return c.data(operand.Field, operand.Type), true
+	}
+	return c.counted(v.rule, operand, value{}), true
+}
+
+// bounds returns the interval of a count or a sum, given its value after all steps.
+func (v *vicinity) bounds(operand *typesv1.Instruction, total value) []interval {
+	s := exactly(total)
+	for i := range v.steps.Len() {
+		side := After
+		if i != v.at {
+			side = v.steps.Side(i, v.at)
+		}
+		if side == Before {
+			continue
+		}
+		given, _ := v.gives(i, operand)
+		if side == After || given.n.hi >= 0 {
+			s.low = combine("-", s.low, given)
+		}
+		if side == After || given.n.hi < 0 {
+			s.high = combine("-", s.high, given)
+		}
+	}
+	if s.low.unknown != nil || s.high.unknown != nil {
+		return nil
+	}
+	return []interval{s}
+}
+
+// lastValues returns the values of the steps that may have been the last to set an operand. These are all that no such step is proved
+// to follow, which is itself proved to precede the step.
+func (v *vicinity) lastValues(operand *typesv1.Instruction) (values []interval) {
+	surely := -1
+	for i := v.steps.Len() - 1; i >= 0; i-- {
+		if i == v.at || i < surely && v.steps.Side(i, surely) == Before {
+			continue
+		}
+		side := v.steps.Side(i, v.at)
+		if side == After {
+			continue
+		}
+		given, concerns := v.gives(i, operand)
+		if given.unknown != nil {
+			return nil
+		}
+		if concerns {
+			values = append(values, exactly(given))
+		}
+		if concerns && side == Before {
+			surely = max(surely, i)
+		}
+	}
+	if surely < 0 {
+		return nil
+	}
+	return values
+}
+
+// breaksFor reports whether the step breaks the rule for each memory that begins with some operands, and goes on with any choices.
+func (v *vicinity) breaksFor(operands []interval, choices [][]interval) bool {
+	if len(choices) > 0 {
+		return !slices.ContainsFunc(choices[0], func(s interval) bool { return !v.breaksFor(append(operands, s), choices[1:]) })
+	}
+	selected := len(v.when) == 0 || intervalOf(v.when, v.own.Step, operands) == exactly(truth(true))
+	return selected && intervalOf(v.code, v.own.Step, operands) == exactly(truth(false))
+}

@@ -1,0 +1,93 @@
+package rules
+
+// An interval is a value that is known only to lie between two others. False is below true.
+type interval struct{ low, high value }
+
+var (
+	trueOrFalse = interval{truth(false), truth(true)}
+	anything    = exactly(value{unknown: &cause{reason: unseen}})
+)
+
+func exactly(v value) interval { return interval{v, v} }
+
+func (s interval) isExact() bool { return s.low == s.high }
+
+// intervalOf is evaluate for a memory of intervals.
+func intervalOf(code []instruction, st *Step, memory []interval) interval {
+	if len(code) == 0 {
+		return anything
+	}
+	stack := make([]interval, 0, 6)
+	for i := range code {
+		switch in, top := &code[i], len(stack)-1; in.operands {
+		case 0:
+			stack = append(stack, in.operandInterval(st, memory))
+		case 1:
+			stack[top] = in.unaryInterval(stack[top])
+		case 2:
+			stack[top-1], stack = combineIntervals(in.Op, stack[top-1], stack[top]), stack[:top]
+		default:
+			stack[top-2], stack = chooseInterval(stack[top-2], stack[top-1], stack[top]), stack[:top-1]
+		}
+	}
+	return stack[0]
+}
+
+func (in *instruction) operandInterval(st *Step, memory []interval) interval {
+	switch in.Op {
+	case "count", "sum", "last", "last_time", "previous":
+		return memory[in.total]
+	}
+	return exactly(in.operand(st, nil))
+}
+
+func (in *instruction) unaryInterval(s interval) interval {
+	switch {
+	case s.isExact():
+		return exactly(in.unary(s.low))
+	case in.Op == "in":
+		return trueOrFalse
+	case in.Op == "abs" && s.low.n.hi < 0 != (s.high.n.hi < 0):
+		return around(value{}, in.unary(s.low), in.unary(s.high))
+	}
+	return around(in.unary(s.low), in.unary(s.high))
+}
+
+// combineIntervals is combine. Each operator but == and != has its extremes at the ends of its operands.
+func combineIntervals(op string, a, b interval) interval {
+	if a.isExact() && b.isExact() {
+		return exactly(combine(op, a.low, b.low))
+	}
+	ends := around(combine(op, a.low, b.low), combine(op, a.low, b.high), combine(op, a.high, b.low), combine(op, a.high, b.high))
+	overlap := a.low.compare(b.high) <= 0 && b.low.compare(a.high) <= 0
+	if (op == "==" || op == "!=") && overlap && ends != anything {
+		return trueOrFalse
+	}
+	return ends
+}
+
+func chooseInterval(condition, a, b interval) interval {
+	switch condition {
+	case exactly(truth(true)):
+		return a
+	case exactly(truth(false)):
+		return b
+	}
+	return anything
+}
+
+// around returns the narrowest interval that has some values.
+func around(values ...value) interval {
+	s := exactly(values[0])
+	for _, v := range values {
+		switch {
+		case v.unknown != nil:
+			return anything
+		case v.compare(s.low) < 0:
+			s.low = v
+		case v.compare(s.high) > 0:
+			s.high = v
+		}
+	}
+	return s
+}
