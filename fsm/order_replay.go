@@ -160,6 +160,8 @@ type replayer struct {
 	p     *specState
 	in    *instance
 	progress
+	// oftenLate is set if several of the steps have come late.
+	oftenLate bool
 }
 
 // progress is how far a replay has come.
@@ -183,9 +185,15 @@ func (s *judge) beginReplay(rec *record, p *specState, from *instance, base *sta
 		x.progress = in.progressAt(base)
 	}
 	in.history.own(firstAfter(base))
+	late := 0
 	for seq := range from.stepsAfter(base) {
-		in.history.at(seq).shift = unplaced
+		st := in.history.at(seq)
+		st.shift = unplaced
+		if st.is(arrivedLate) {
+			late++
+		}
 	}
+	x.oftenLate = late > 1
 	in.resume(p, base)
 	if in.history.has(base.LastSeq) && in.history.at(base.LastSeq).idled() {
 		in.timedOut = base.LastSeq

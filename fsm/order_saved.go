@@ -25,8 +25,7 @@ const (
 	lastSeconds = int64(10 * time.Second)
 	// The steps between two saved states are a quarter of the history limit, within these bounds.
 	minSavedApart, maxSavedApart = 8, 32
-	// denseSteps is among how many of the last steps a replay saves states as closely as that allows, since the next late step will
-	// probably belong there too.
+	// denseSteps is among how many of the last steps a replay saves states as closely as that allows, if steps are often late.
 	denseSteps = 48
 )
 
@@ -153,7 +152,7 @@ func (in *instance) reaches(base *statev1.SavedState, place uint64) bool {
 // not for ever: a busy instance may always have one.
 func (x *replayer) saveAtPlace(rest []event, keptBack []uint64) {
 	in, apart := x.in, x.p.savedApart()
-	if x.place > apart && len(rest) <= denseSteps {
+	if x.oftenLate && x.place > apart && len(rest) <= denseSteps {
 		apart = minSavedApart
 	}
 	if !in.savingIsDue(x.place, apart) {

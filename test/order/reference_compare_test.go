@@ -35,9 +35,6 @@ func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c.checkNames()
 	c.checkCounts()
 	seen["lives"]++
-	if c.isTangled() {
-		seen["tangled lives"]++
-	}
 	seen["steps"] += len(l.Steps)
 	seen["doubts"] += len(c.want.Doubts)
 	for _, name := range l.played {
@@ -81,17 +78,17 @@ func (c *comparison) shrunk() *comparison {
 // checkAccusations demands that each accusation is a fault of the plain reading, and that no history does without it. Of two faults that
 // no history avoids together, Spex may accuse either.
 func (c *comparison) checkAccusations() {
-	left, tangled := slices.Concat(c.got.accused, c.want.Provable), c.isTangled()
+	left := slices.Concat(c.got.accused, c.want.Provable)
 	for _, f := range c.got.accused {
 		others := left.Without(f)
-		if tangled || c.mayBeBlamedInstead(f) {
+		if c.mayBeBlamedInstead(f) {
 			others = nil
 		}
 		switch {
 		case c.want.Provable.Has(f):
 		case !c.plain.Has(f) && !c.hidden.Has(f) && !c.mayBeBlamedInstead(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.withFewerClocks().Allows(others):
+		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.Allows(others):
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
@@ -167,7 +164,7 @@ func (c *comparison) followsItsName(f reference.Fault) bool {
 // fault, unless a hole could explain that fault too.
 func (c *comparison) checkNames() {
 	excused := c.plain.Without(c.got.accused...)
-	if c.isTangled() && len(excused) > 0 {
+	if c.tangled && len(excused) > 0 {
 		if !slices.ContainsFunc(excused, c.isNamed) {
 			c.fail("none of %v has a name", excused)
 		}

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"hash/crc32"
-	"slices"
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/long"
@@ -42,8 +41,8 @@ var settings = []setting{
 	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
-	{name: "busy", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true},
-	{name: "overlapping", lives: 1, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
+	{name: "busy", lives: 4, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, tangled: true},
+	{name: "overlapping", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
 
 // The places of a provable fault.
@@ -66,7 +65,7 @@ func (s setting) lifeOf(seed uint64) *life {
 // Shards accuse nobody whom a history clears, find each fault that no history avoids, and name what they leave in doubt.
 func TestVerdictsFollowTheDefinition(t *testing.T) {
 	seen, all, played := coverage{}, 0, 0
-	for _, s := range slices.DeleteFunc(slices.Clone(settings), isOff) {
+	for _, s := range settings {
 		for n := range seeds(long.Pick(1, 12) * s.lives) {
 			all++
 			t.Run(fmt.Sprint(s.name, "/", n), func(t *testing.T) {
@@ -97,7 +96,7 @@ func checkShares(t *testing.T, seen coverage) {
 			t.Errorf("less than %d %% of the provable faults %s are deviations", floor, place)
 		}
 	}
-	for _, s := range slices.DeleteFunc(slices.Clone(settings), isOff) {
+	for _, s := range settings {
 		for _, one := range s.scenes {
 			if seed.IsDefault() && seen[one.name] == 0 {
 				t.Errorf("no life has had %s", one.name)

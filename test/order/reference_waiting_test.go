@@ -1,7 +1,6 @@
 package order
 
 import (
-	"flag"
 	"slices"
 
 	"github.com/spexio/spex/internal/testkit/reference"
@@ -10,69 +9,15 @@ import (
 
 // This file has all that the test demands less than the definition does.
 
-var playsWaiting = flag.Bool("order.waiting", false, "also play the settings that wait for a change of Spex")
-
-// waiting says for what each weaker demand waits. A setting that waits is played only with -order.waiting.
-var waiting = []struct{ waitsFor, setting, meanwhile string }{
-	{waitsFor: "a search that is cheap in a busy instance, and accuses nobody when it gives up", setting: "busy"},
-	{waitsFor: "a search that finds the correct order of several close steps for any rule", setting: "hard-bursts", meanwhile: "bursts have simple rules; see isTangled"},
-	{waitsFor: "a search that mixes the order of arrival with that of the times", meanwhile: "see isTangled and withFewerClocks"},
-	{waitsFor: "late steps that take their place although they overlap without an end", setting: "overlapping"},
-	{waitsFor: "rules that see again after a hole, once newer steps have told what they read", meanwhile: "the floor after a hole is low"},
-	{waitsFor: "a mark that excuses no more than its one step could", meanwhile: "see hiddenByHoles and mayBeBlamedInstead"},
-	{waitsFor: "a 33rd mark that withdraws no proved finding", meanwhile: "with over 32 holes, the floor is lower, and only names must add up"},
-	{waitsFor: "marks for skipped records, adoptions, restores with a loss, and recoveries", meanwhile: "each hole is a dropped step"},
-	{waitsFor: "rollouts that end cleanly", meanwhile: "no rollout ends"},
-}
-
-func isOff(s setting) bool {
-	for _, w := range waiting {
-		if w.setting == s.name {
-			return !*playsWaiting
-		}
-	}
-	return false
-}
+// What still waits for a change of Spex:
+//   - Rules see again after a hole, once newer steps have told what they read. Meanwhile the floor after a hole is low.
+//   - A mark excuses no more than its one step could. See hiddenByHoles and mayBeBlamedInstead.
+//   - A 33rd mark withdraws no proved finding. With over 32 holes, the floor is lower, and only names must add up.
+//   - Skipped records, adoptions, restores with a loss, and recoveries set marks. Each hole is a dropped step.
+//   - Rollouts end cleanly. No rollout ends.
 
 // hasManyHoles reports whether the last mark of an instance stands for several steps.
 func (c *comparison) hasManyHoles() bool { return c.countHoles() > 32 }
-
-// isOvertakenTwice reports whether several steps have overtaken a step within the tolerance. Spex tries such a step where its time puts it,
-// and behind all of these steps, but not between them.
-func (c *comparison) isOvertakenTwice(late reference.Step) bool {
-	overtaking := 0
-	for _, st := range c.Steps {
-		if st.Arrived < late.Arrived && late.Time < st.Time && st.Time <= late.Time+late.Tolerance {
-			overtaking++
-		}
-	}
-	return overtaking > 1
-}
-
-// isTangled reports whether several races share the steps of a fault. One right name is enough for the life then. And if no history clears
-// the instance, it may be accused of any fault of its plain reading.
-func (c *comparison) isTangled() bool { return c.tangled || c.clocksTangleAFault() }
-
-func (c *comparison) clocksTangleAFault() bool {
-	return slices.ContainsFunc(c.plain, func(f reference.Fault) bool {
-		at := c.step(f.Step).Time
-		return slices.ContainsFunc(c.Steps, func(st reference.Step) bool {
-			return st.Time <= at && at <= st.Time+st.Tolerance && c.isOvertakenTwice(st)
-		})
-	})
-}
-
-// withFewerClocks returns the life with right clocks wherever Spex may miss the order that a wrong clock allows.
-func (c *comparison) withFewerClocks() reference.Life {
-	l, all := c.Life, c.isTangled()
-	l.Steps = slices.Clone(l.Steps)
-	for i, st := range c.Steps {
-		if all || c.isOvertakenTwice(st) {
-			l.Steps[i].Tolerance = 0
-		}
-	}
-	return l
-}
 
 // hiddenByHoles returns the faults of the readings in which only the first holes have their true steps, and of the order that Spex shows.
 // Once a hole has excused a step, Spex reads on from the state that allows the step. It returns nothing if Spex has excused nothing.
