@@ -14,9 +14,13 @@ import (
 type prompt struct {
 	// place is the first place that it touches.
 	place uint64
-	// ofEvidence is set for a late step, a twin or a mark, and ofTimer for a deadline that has passed. Otherwise a step has come in order.
-	ofEvidence, ofTimer bool
+	// ofEvidence is set for a late step, a twin or a mark, ofTimer for a deadline that has passed, and ofPause if nothing has changed for
+	// a while. Otherwise a step has come in order.
+	ofEvidence, ofTimer, ofPause bool
 }
+
+// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
+const maxProofReach = 32
 
 // An inquiry tells which faults among the recent steps of an instance are open.
 type inquiry struct {
@@ -32,11 +36,13 @@ type inquiry struct {
 func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
 	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was}
 	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
-	if q.last >= 0 {
-		q.edge = min(q.edge, q.firstRival(q.last))
-	}
-	if c.ofEvidence && !q.isBusy() { // the change may remove all that spoke against another order of much earlier steps
+	switch {
+	case c.ofPause:
+		q.edge = q.Len()
+	case c.ofEvidence && !q.isBusy(): // the change may remove all that spoke against another order of much earlier steps
 		q.edge = 0
+	case q.last >= 0:
+		q.edge = min(q.edge, q.firstRival(q.last))
 	}
 	return q
 }
@@ -89,7 +95,7 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 // isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it.
 func (q *inquiry) isSettled(f fault, i int) bool {
 	if q.steps[i].isUndecided(f.kind, f.rule) {
-		return !q.was.savings.suffice(q.was.seq) && !q.mayBeTouched(i)
+		return q.was.longBudget(q.prompt) == 0 && !q.mayBeTouched(i)
 	}
 	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }
@@ -109,8 +115,11 @@ func (q *inquiry) stands(f fault) bool {
 	return f.kind == rules.Timeout && h.at(f.seq).idled()
 }
 
-// mayBeTouched reports whether a step may change places with one from the edge on.
+// mayBeTouched reports whether a step may change places with one from the edge on, or a proof about it may have depended on one.
 func (q *inquiry) mayBeTouched(i int) bool {
+	if q.ofEvidence && q.edge <= i+maxProofReach {
+		return true
+	}
 	for k := q.edge; k < len(q.steps); k++ {
 		if k <= i || q.mayChangePlaces(i, k) {
 			return true
@@ -121,6 +130,9 @@ func (q *inquiry) mayBeTouched(i int) bool {
 
 // mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
 func (q *inquiry) mayHaveMissed(f fault, i int) bool {
+	if q.ofPause {
+		return false
+	}
 	if q.ofTimer || q.last <= 0 || q.moves(q.last) || q.clashesWith(f, i)(q.last) {
 		return true
 	}

@@ -13,8 +13,8 @@ import (
 type occasion struct {
 	// faulty is set if the last step is at fault, and doubted if the instance had left the order by time or was overdue before it.
 	faulty, doubted bool
-	// ofTimer is set if a deadline has passed, and no step has come.
-	ofTimer bool
+	// ofTimer and ofPause are those of prompt.
+	ofTimer, ofPause bool
 }
 
 // reconsider judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
@@ -39,14 +39,17 @@ func (s *Shard) reconsider(rec *record, p *specState, why occasion) (withdrawn [
 // searchIfInDoubt returns a revision of an instance as it is, or nil if all its faults are proved. Most are, and that takes no replay.
 func (s *judge) searchIfInDoubt(rec *record, p *specState, why occasion) *revision {
 	in := rec.live
-	c := prompt{place: in.seq, ofTimer: why.ofTimer}
-	met := in.firstThatMayBeMet()
-	if met != in.seq {
+	c := prompt{place: in.seq, ofTimer: why.ofTimer, ofPause: why.ofPause}
+	met, first := in.firstThatMayBeMet(), in.seq
+	switch {
+	case met != in.seq:
 		c.place = in.firstPlace(met)
-	} else if !p.hasRecentFault(in) {
+	case why.ofPause:
+		first = in.seq - min(in.seq, maxPassed)
+	case !p.hasRecentFault(in):
 		return nil
 	}
-	open := s.inquire(p, in, in, c, in.seq).openFaults(nil)
+	open := s.inquire(p, in, in, c, first).openFaults(nil)
 	if len(open) == 0 && met == in.seq && !p.faultyMoment(in) {
 		return nil
 	}

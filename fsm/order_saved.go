@@ -57,14 +57,15 @@ func (o *ordering) record() *statev1.OrderRecord {
 		return nil
 	}
 	return &statev1.OrderRecord{
-		Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince, SearchesPaidAt: o.savings.paidAt,
+		Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince,
+		SearchesPaidAt: o.savings.paidAt, SearchesInPause: o.savings.inPause,
 	}
 }
 
 func restoreOrdering(r *statev1.OrderRecord) ordering {
 	return ordering{
 		behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince(),
-		savings: savings{r.GetSearchesPaidAt()},
+		savings: savings{paidAt: r.GetSearchesPaidAt(), inPause: r.GetSearchesInPause()},
 	}
 }
 

@@ -10,36 +10,7 @@ import (
 )
 
 // A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
-// there is none. That one is long, and an instance can afford only so many.
-
-const (
-	// shortWork is the budget of a short search for each of its steps, and longWork the most for a long search.
-	shortWork = 8
-	longWork  = 8192
-	// An instance begins with maxSavings, and each step saves savedPerStep.
-	maxSavings   = 4 * longWork
-	savedPerStep = 48
-)
-
-// savings is the work that an instance has left for long searches. The zero value has all.
-type savings struct {
-	// paidAt is the sequence number by which it has all again.
-	paidAt uint64
-}
-
-func (v savings) at(seq uint64) int {
-	return maxSavings - int(v.paidAt-min(v.paidAt, seq))*savedPerStep
-}
-
-// suffice reports whether a long search is worth beginning.
-func (v savings) suffice(seq uint64) bool { return v.at(seq) >= longWork/2 }
-
-func (v savings) less(work int, seq uint64) savings {
-	if steps := uint64(max(work, 0) / savedPerStep); steps > 0 {
-		v.paidAt = max(v.paidAt, seq) + steps
-	}
-	return v
-}
+// there is none.
 
 // An attempt is a search from one saved state.
 type attempt struct {
@@ -56,22 +27,23 @@ type attempt struct {
 
 // search is revise from feature.Search on. It judges at least the steps from a place on again.
 func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, from uint64) *revision {
-	bases := draft.basesInReach(c.place)
+	bases := draft.basesFor(c.place, from)
 	if len(bases) == 0 {
 		return nil
 	}
-	bases = slices.DeleteFunc(bases, func(base *statev1.SavedState) bool { return base != bases[len(bases)-1] && base.Seq+MaxReplayed < from })
-	furthest, left := bases[0], draft.savings
+	furthest, nearest, long := bases[0], bases[len(bases)-1], draft.longBudget(c)
 	try := func(base *statev1.SavedState) *attempt {
-		if base != furthest || !left.suffice(draft.seq) {
-			return s.attempt(rec, p, draft, c, base, 0)
+		if base == furthest {
+			return s.attempt(rec, p, draft, c, base, long)
 		}
-		return s.attempt(rec, p, draft, c, base, min(left.at(draft.seq), longWork))
+		return s.attempt(rec, p, draft, c, base, 0)
 	}
 
-	a := try(draft.nearBase(bases, from))
-	if a == nil && draft.nearBase(bases, from) != bases[len(bases)-1] {
-		a = try(bases[len(bases)-1])
+	// Look near the change.
+	near := draft.nearBase(bases, from)
+	a := try(near)
+	if a == nil && near != nearest {
+		a = try(nearest)
 	}
 	if a == nil {
 		return nil
@@ -79,21 +51,35 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 	if a.best.refused != nil {
 		return a.refusal()
 	}
-	if middle := lastBefore(bases, a.rivals); len(a.open) > 0 && a.busy && middle.Seq < a.base.Seq && middle != furthest {
+
+	// Look from before all steps that may change places with those at fault. A calm instance can afford to skip this.
+	if middle := lastBefore(bases, a.rivals); len(a.open) > 0 && middle.Seq < a.base.Seq && (a.busy || long == 0) {
 		a = a.or(try(middle))
 	}
-	conclusive := a.base == furthest
-	if conclusive {
-		left = left.less(a.work-a.shortBudget(), draft.seq)
-	} else if len(a.open) > 0 && left.suffice(draft.seq) {
-		long := try(furthest)
-		if long.isUsable() {
-			left = left.less(long.work+long.replayed(), draft.seq)
-		}
-		a = a.or(long)
-		conclusive = a == long || !long.isUsable()
+	if a.base == furthest {
+		return a.conclude(c, true, a.work-a.shortBudget())
 	}
-	return a.conclude(conclusive, left)
+	if len(a.open) == 0 || long == 0 {
+		return a.conclude(c, false, 0)
+	}
+
+	// Look from as far back as there is a state.
+	far := try(furthest)
+	if !far.isUsable() {
+		return a.conclude(c, true, 0)
+	}
+	a = a.or(far)
+	return a.conclude(c, a == far, far.work+far.replayed())
+}
+
+// basesFor returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
+// most MaxReplayed steps before another place.
+func (in *instance) basesFor(changed, from uint64) []*statev1.SavedState {
+	bases := in.basesInReach(changed)
+	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
+		bases = bases[1:]
+	}
+	return bases
 }
 
 // lastBefore returns the last of some saved states before a place, or else the first one.
@@ -159,7 +145,6 @@ func (s *judge) attempt(rec *record, p *specState, draft *instance, c prompt, ba
 			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].place)
 		}
 	}
-	a.proved = slices.DeleteFunc(a.proved, func(f fault) bool { return a.isNearBase(q, f) })
 	return a
 }
 
@@ -171,22 +156,27 @@ func (a *attempt) replayed() int { return (a.replays + 1) * len(a.events) }
 // canExcuse reports whether the step of a fault is among those that the attempt judges again.
 func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
 
-// isNearBase reports whether the order before the saved state may be to blame for a fault, in an instance that is so busy that this
-// order was chosen among many.
-func (a *attempt) isNearBase(q *inquiry, f fault) bool {
+// isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
+// the saved state was chosen among many, and so must be far from the fault. And only a change near the fault will have it searched again.
+func (a *attempt) isLasting(q *inquiry, f fault, reached int) bool {
 	i := q.index(f.seq)
-	return a.busy && i >= 0 && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
+	if !a.busy || i < 0 {
+		return true
+	}
+	nearBase := a.base != beforeAll && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
+	return !nearBase && (f.isOfDeadline() || reached <= i+maxProofReach)
 }
 
 // searchOrders makes the best order that package reorder finds the best one of the attempt.
 func (a *attempt) searchOrders(q *inquiry, budget int) {
 	plain, arranged := a.plain, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f fault) bool { return !f.isOfDeadline() && f.seq == 1 })
+	first := q.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
 	for _, f := range faults {
 		step := len(arranged)
 		if !f.isOfDeadline() {
-			step = q.index(f.seq) - (q.Len() - len(arranged))
+			step = q.index(f.seq) - first
 		}
 		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
 	}
@@ -196,9 +186,10 @@ func (a *attempt) searchOrders(q *inquiry, budget int) {
 		a.orderSearch = plain.rearranged(arranged, res.Order)
 	}
 	for i, f := range faults {
-		if res.Verdicts[i] == reorder.Avoided {
+		switch v := res.Verdicts[i]; {
+		case v.Kind == reorder.Avoided:
 			a.open = slices.DeleteFunc(a.open, func(open fault) bool { return open == f })
-		} else if res.Verdicts[i] == reorder.Proved {
+		case v.Kind == reorder.Proved && a.isLasting(q, f, first+v.Reached):
 			a.proved = append(a.proved, f)
 		}
 	}
@@ -221,16 +212,21 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 
 func (a *attempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
-// or returns an attempt from an earlier state, unless that has failed, or has given up with more faults.
+// or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
 func (a *attempt) or(further *attempt) *attempt {
-	if !further.isUsable() || len(further.open) > len(a.open) && !subset(further.open, further.proved) {
+	if !further.isUsable() {
+		return a
+	}
+	gaveUpSooner := len(further.open) > len(a.open) && !subset(further.open, further.proved)
+	if gaveUpSooner && !slices.ContainsFunc(a.open, func(f fault) bool { return !a.canExcuse(f) }) {
 		return a
 	}
 	return further
 }
 
-// conclude returns the revision with the best order. What is still open is undecided, unless a conclusive attempt has proved it.
-func (a *attempt) conclude(conclusive bool, left savings) *revision {
+// conclude returns the revision with the best order, for which an instance pays some work. What is still open is undecided, unless a
+// conclusive attempt has proved it.
+func (a *attempt) conclude(c prompt, conclusive bool, work int) *revision {
 	for _, f := range a.open {
 		if conclusive && slices.Contains(a.proved, f) {
 			continue
@@ -251,6 +247,8 @@ func (a *attempt) conclude(conclusive bool, left savings) *revision {
 	if reordered {
 		a.nameAvoided(a.plain, a.busy)
 	}
+	left := a.draft.savingsAfter(work)
+	left.inPause = !c.ofPause && (left.inPause || len(a.undecided) > 0)
 	a.best.rec.live.savings = left
 	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.revision

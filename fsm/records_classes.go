@@ -77,6 +77,9 @@ func (r *record) filing(class uint32) filing {
 	if due := in.rules.GetIdleDue(); due != 0 && in.timedOut != in.latest() {
 		f.due = min(f.due, due)
 	}
+	if at, due := in.pauseEnds(); due {
+		f.due = min(f.due, at)
+	}
 	return f
 }
 

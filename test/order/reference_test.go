@@ -41,7 +41,8 @@ var settings = []setting{
 	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
-	{name: "busy", lives: 4, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, tangled: true},
+	{name: "busy", lives: 4, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, delayed: 150, tangled: true},
+	{name: "stalling", lives: 1, steps: 120, scenesApart: 50, scenes: []scene{mistake, clash}, busy: true, tangled: true},
 	{name: "overlapping", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
 

@@ -118,9 +118,22 @@ func (s Stamp) Sender() *typesv1.Sender {
 
 // SameProcess reports whether nothing tells the senders of two steps apart.
 func (s Stamp) SameProcess(other Stamp) bool {
-	f, o := s.Fields(), other.Fields()
-	forked := f.Process != "" && o.Process != "" && f.Process != o.Process
-	return f.Service == o.Service && f.Replica == o.Replica && !forked
+	service, replica := s.sender()
+	otherService, otherReplica := other.sender()
+	if service != otherService || replica == otherReplica {
+		return service == otherService
+	}
+	replica, process, _ := strings.Cut(replica, beforeProcess)
+	otherReplica, otherProcess, _ := strings.Cut(otherReplica, beforeProcess)
+	return replica == otherReplica && (process == "" || otherProcess == "")
+}
+
+// sender returns the service, and the replica with its process. It reads no more of the stamp than that.
+func (s Stamp) sender() (service, replica string) {
+	service, rest, _ := strings.Cut(string(s), separator)
+	_, rest, _ = strings.Cut(rest, separator)
+	replica, _, _ = strings.Cut(rest, separator)
+	return service, replica
 }
 
 // Transaction returns nil if the stamp names no transaction.

@@ -47,12 +47,19 @@ type Problem struct {
 }
 
 // A Verdict is what has become of a fault.
-type Verdict uint8
+type Verdict struct {
+	Kind Kind
+	// Reached is the latest step that the proof has judged. No step that is proved to follow it can upset the proof.
+	Reached int
+}
 
-// The verdicts.
+// A Kind is that of a verdict.
+type Kind uint8
+
+// The kinds.
 const (
 	// Avoided: the order of the result lacks the fault.
-	Avoided Verdict = iota
+	Avoided Kind = iota
 	// Proved: each order has the fault, or else one that the result lacks.
 	Proved
 	// Undecided: the order of the result has the fault, and the search has given up.
@@ -82,7 +89,7 @@ func Run(p Problem, j Judge) Result {
 	verdicts := make([]Verdict, len(p.Faults))
 	left := g.faultsOf(best)
 	for i, f := range p.Faults {
-		verdicts[i] = Proved
+		verdicts[i].Kind = Proved
 		if !left[i] || f.Proved {
 			continue
 		}
@@ -90,13 +97,15 @@ func Run(p Problem, j Judge) Result {
 		case w.arrived:
 			best, left = w.furthest, g.faultsOf(w.furthest)
 		case w.gaveUp:
-			verdicts[i] = Undecided
+			verdicts[i].Kind = Undecided
+		default:
+			verdicts[i].Reached = w.reached
 		}
 	}
 	res := Result{Verdicts: verdicts, Work: g.work}
 	for i, has := range left {
 		if !has {
-			verdicts[i] = Avoided
+			verdicts[i] = Verdict{Kind: Avoided}
 		}
 	}
 	if slices.Contains(left, false) {

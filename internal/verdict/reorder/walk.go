@@ -13,6 +13,8 @@ type walk struct {
 	// furthest is the longest path so far. Its first shared edges are those of the present path.
 	furthest path
 	shared   int
+	// reached is the latest step that the walk has looked at.
+	reached int
 	// If neither is set, no order begins as the walk did and has only allowed faults.
 	arrived, gaveUp bool
 }
@@ -100,5 +102,6 @@ func (w *walk) allows(e *edge) bool {
 		w.judgeAfterPath(e)
 		w.waited++
 	}
+	w.reached = max(w.reached, e.step)
 	return !e.worse && !slices.ContainsFunc(e.faults, func(f int) bool { return !w.allowed[f] })
 }

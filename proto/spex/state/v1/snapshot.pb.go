@@ -4483,10 +4483,12 @@ type OrderRecord struct {
 	Possible *Possibilities `protobuf:"bytes,4,opt,name=possible,proto3" json:"possible,omitempty"`
 	// When the instance was last migrated from approximate event times to exact ones, in Unix nanoseconds. From feature level 12 on.
 	ExactSince int64 `protobuf:"varint,5,opt,name=exact_since,json=exactSince,proto3" json:"exact_since,omitempty"`
-	// The sequence number by which further steps have paid for the long searches so far. From feature level 12 on.
-	SearchesPaidAt uint64 `protobuf:"varint,6,opt,name=searches_paid_at,json=searchesPaidAt,proto3" json:"searches_paid_at,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The work that the instance must have earned in its life to have paid for its long searches, and whether a search is due once its
+	// steps pause. From feature level 12 on.
+	SearchesPaidAt  uint64 `protobuf:"varint,6,opt,name=searches_paid_at,json=searchesPaidAt,proto3" json:"searches_paid_at,omitempty"`
+	SearchesInPause bool   `protobuf:"varint,7,opt,name=searches_in_pause,json=searchesInPause,proto3" json:"searches_in_pause,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *OrderRecord) Reset() {
@@ -4559,6 +4561,13 @@ func (x *OrderRecord) GetSearchesPaidAt() uint64 {
 		return x.SearchesPaidAt
 	}
 	return 0
+}
+
+func (x *OrderRecord) GetSearchesInPause() bool {
+	if x != nil {
+		return x.SearchesInPause
+	}
+	return false
 }
 
 // MissingStep is the mark for a step that has happened, and is in no history. Times are Unix nanoseconds.
@@ -6762,7 +6771,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\"S\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\"\xf5\x01\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\"\xa1\x02\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
@@ -6770,7 +6779,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bpossible\x18\x04 \x01(\v2\x1c.spex.state.v1.PossibilitiesR\bpossible\x12\x1f\n" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
 	"exactSince\x12(\n" +
-	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\"\xc2\x02\n" +
+	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\x12*\n" +
+	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xc2\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

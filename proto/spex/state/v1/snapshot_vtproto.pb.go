@@ -2163,6 +2163,16 @@ func (m *OrderRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SearchesInPause {
+		i--
+		if m.SearchesInPause {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.SearchesPaidAt != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SearchesPaidAt))
 		i--
@@ -3938,6 +3948,9 @@ func (m *OrderRecord) SizeVT() (n int) {
 	}
 	if m.SearchesPaidAt != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.SearchesPaidAt))
+	}
+	if m.SearchesInPause {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9990,6 +10003,26 @@ func (m *OrderRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SearchesInPause", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.SearchesInPause = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
