@@ -40,7 +40,7 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 		}
 	}
 	if s.replaying != nil {
-		r = x.excuseUndecided(r)
+		r = excuser{s, p, rec.key, in}.excuseUndecided(r)
 	}
 	r.time, r.given, r.kind, r.evidence, r.shift = s.entry.now, req.given, req.step, req.evidence, req.shift
 

@@ -30,6 +30,8 @@ type inquiry struct {
 	was *instance
 	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
 	last, edge int
+	// replayed has the faults that a replay has just found.
+	replayed []fault
 }
 
 // inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
@@ -49,13 +51,17 @@ func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) 
 
 // openFaults returns those that are open among the faults of a replay, and among those that the history has besides.
 func (q *inquiry) openFaults(replayed []fault) (open []fault) {
+	q.replayed = replayed
 	all := slices.Clone(replayed)
 	for i := range q.steps {
 		all = q.appendFaults(all, i)
 	}
 	for _, f := range all {
 		i := q.index(f.seq)
-		if i >= 0 && !q.isSettled(f, i) && !q.inAnyOrder(f, i) {
+		if i < 0 || q.isSettled(f, i) {
+			continue
+		}
+		if q.in.hasUndecided(f) || !q.inAnyOrder(f, i) {
 			open = append(open, f)
 		}
 	}
@@ -87,14 +93,14 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 		}
 	}
 	for _, f := range st.rare.GetUndecided() {
-		add(fault{seq: st.when.Seq, kind: f.Kind, rule: f.Rule})
+		add(undecidedFault(st.when.Seq, f))
 	}
 	return list
 }
 
 // isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it.
 func (q *inquiry) isSettled(f fault, i int) bool {
-	if q.steps[i].isUndecided(f.kind, f.rule) {
+	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
 		return q.was.longBudget(q.prompt) == 0 && !q.mayBeTouched(i)
 	}
 	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))

@@ -123,7 +123,7 @@ func (p *specState) faultsAt(h *history, e event) (list []fault) {
 		list = append(list, fault{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
 	if h.at(e.seq).idled() {
-		list = append(list, fault{seq: e.seq, kind: rules.Timeout})
+		list = append(list, idling(e.seq))
 	}
 	return list
 }

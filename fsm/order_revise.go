@@ -208,11 +208,15 @@ func (o *orderSearch) beginReplay(steps []timeline.Step, events []event) *replay
 	return x
 }
 
-// expireAsBefore lets those open deadlines of a replay pass that the timers have reported for the instance as it is.
+// expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
 func (o *orderSearch) expireAsBefore(r *replay) {
-	if slices.ContainsFunc(o.old.findings, func(f noted) bool { return f.isOfDeadline() }) {
-		o.judge.expireLike(r, o.p, func(_ *statev1.RuleDeadline, f *typesv1.Finding) bool { return o.old.net(faultOf(f), false) > 0 })
+	was, now := o.rec.live, o.judge.entry.now
+	if !was.hasUndecidedDeadline() && !slices.ContainsFunc(o.old.findings, func(f noted) bool { return f.isOfDeadline() }) {
+		return
 	}
+	o.judge.expireLike(r, o.p, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		return o.old.net(faultOf(f), false) > 0 || was.hasExcused(d, f, now)
+	})
 }
 
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
@@ -232,7 +236,7 @@ func (o *orderSearch) faultsOf(r *replay) []fault {
 	}
 	s.beginIdle(o.p, in)
 	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
-		list = append(list, fault{seq: in.latest(), kind: rules.Timeout})
+		list = append(list, idling(in.latest()))
 	}
 	return list
 }

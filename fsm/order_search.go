@@ -248,7 +248,7 @@ func (a *attempt) conclude(c prompt, conclusive bool, work int) *revision {
 		a.nameAvoided(a.plain, a.busy)
 	}
 	left := a.draft.savingsAfter(work)
-	left.inPause = !c.ofPause && (left.inPause || len(a.undecided) > 0)
+	left.inPause = left.inPause || len(a.undecided) > 0 && !c.ofPause
 	a.best.rec.live.savings = left
 	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.revision

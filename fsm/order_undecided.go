@@ -13,21 +13,47 @@ import (
 // A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
 // the fault, until another search decides it.
 
-// isUndecided reports whether a search has given up about a fault of the step.
-func (e *evidence) isUndecided(kind typesv1.ReportKind, rule string) bool {
-	return slices.ContainsFunc(e.rare.GetUndecided(), func(f *statev1.UndecidedFault) bool { return f.Kind == kind && f.Rule == rule })
+// isUndecided reports whether a search has given up about a fault, if that is one of the step.
+func (e *evidence) isUndecided(f fault) bool {
+	return slices.ContainsFunc(e.rare.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
 }
 
-// leaveUndecided lets the step seq remember its own among some faults, and no others.
-func (e *evidence) leaveUndecided(seq uint64, faults []fault) {
+func undecidedFault(seq uint64, u *statev1.UndecidedFault) fault {
+	return fault{seq, u.Kind, u.Rule, u.Key}
+}
+
+// hasUndecided reports whether a search has given up about a fault of an instance.
+func (in *instance) hasUndecided(f fault) bool {
+	return in.history.has(f.seq) && in.history.at(f.seq).isUndecided(f)
+}
+
+// hasUndecidedDeadline reports whether a search has given up about a deadline or a timeout of an instance.
+func (in *instance) hasUndecidedDeadline() bool {
+	return slices.ContainsFunc(in.possible.GetDeviations(), func(d *possible.Deviation) bool {
+		return d.Reason == possible.SearchLimit && d.Kind != ledger.Step && d.Kind != ledger.Broken
+	})
+}
+
+// idling returns the fault of the transition timeout after a step.
+func idling(seq uint64) fault { return fault{seq: seq, kind: rules.Timeout} }
+
+// hasExcused reports whether the timers have let a deadline pass that is undecided. The instance no longer has it then.
+func (in *instance) hasExcused(d *statev1.RuleDeadline, f *typesv1.Finding, now int64) bool {
+	same := func(o *statev1.RuleDeadline) bool { return o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq }
+	return d.Due < now && in.hasUndecided(faultOf(f)) && !slices.ContainsFunc(in.rules.GetDeadlines(), same)
+}
+
+// leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
+func (st *step) leaveUndecided(seq uint64, faults []fault) {
+	st.timedOut = st.timedOut || st.isUndecided(idling(seq))
 	var own []*statev1.UndecidedFault
 	for _, f := range faults {
 		if f.seq == seq {
-			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule})
+			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule, Key: f.key})
 		}
 	}
-	if len(own)+len(e.rare.GetUndecided()) > 0 {
-		e.editRare().Undecided = own
+	if len(own)+len(st.rare.GetUndecided()) > 0 {
+		st.editRare().Undecided = own
 	}
 }
 
@@ -40,7 +66,7 @@ func (x excuser) nameUndecided(d *possible.Deviation) {
 // excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
 func (x excuser) excuseUndecided(r ruling) ruling {
 	seq := x.replaying.judging
-	if !x.in.history.at(seq).isUndecided(ledger.Step, "") || !x.p.forbids(&r.step) {
+	if !x.in.hasUndecided(fault{seq: seq, kind: ledger.Step}) || !x.p.forbids(&r.step) {
 		return r
 	}
 	x.nameUndecided(possible.OfStep(*r.judged, seq))
@@ -49,10 +75,9 @@ func (x excuser) excuseUndecided(r ruling) ruling {
 
 // withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
 func (x excuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
-	st := x.in.history.at(x.in.latest())
 	var kept []*typesv1.Finding
 	for _, f := range res.Findings {
-		if f.Kind != rules.Broken || !st.isUndecided(f.Kind, f.Rule) {
+		if f.Kind != rules.Broken || !x.in.hasUndecided(faultOf(f)) {
 			kept = append(kept, f)
 			continue
 		}
@@ -65,8 +90,7 @@ func (x excuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Resu
 
 // leavesDeadlineUndecided is excusesDeadline for a deadline that is undecided.
 func (x excuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
-	missed := f.Deadline != nil && !f.Withdrawn
-	if !missed || !x.in.history.has(f.Seq) || !x.in.history.at(f.Seq).isUndecided(f.Kind, f.Rule) {
+	if f.Deadline == nil || f.Withdrawn || !x.in.hasUndecided(faultOf(f)) {
 		return false
 	}
 	x.dropDeadline(f)
@@ -76,7 +100,7 @@ func (x excuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 
 // leavesIdlingUndecided is leavesDeadlineUndecided for the transition timeout after a step.
 func (x excuser) leavesIdlingUndecided(seq uint64) bool {
-	if !x.in.history.has(seq) || !x.in.history.at(seq).isUndecided(rules.Timeout, "") {
+	if !x.in.hasUndecided(idling(seq)) {
 		return false
 	}
 	if x.in.rules != nil {

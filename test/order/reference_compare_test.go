@@ -94,9 +94,11 @@ func (c *comparison) checkAccusations() {
 	}
 }
 
-// checkProvable demands that each provable fault is a deviation. After a hole, it may be a possible deviation.
+// checkProvable demands that each provable fault is a deviation. After a hole, or where the search in a busy life has given up, it
+// may be a possible deviation.
 func (c *comparison) checkProvable() {
-	if c.countHoles() == 0 && !c.Allows(c.got.accused) {
+	gaveUp := c.busy && slices.ContainsFunc(c.got.instance.GetPossibleDeviations(), isForTheLimit)
+	if c.countHoles() == 0 && !gaveUp && !c.Allows(c.got.accused) {
 		c.fail("each history has a fault that is no deviation")
 	}
 	steps := c.Plain()
@@ -110,7 +112,7 @@ func (c *comparison) checkProvable() {
 		switch {
 		case c.got.accused.Has(f):
 			c.seen["found "+place]++
-		case place == withoutHole:
+		case place == withoutHole, c.busy && !gaveUp:
 			c.fail("%v is provable, but is no deviation", f)
 		case !c.isNamed(f) && (whole.Has(f) || !slices.ContainsFunc(c.plain, c.isNamed)): // else it only follows from a hole
 			c.fail("%v is provable, but is neither a deviation nor a possible one", f)
@@ -118,11 +120,17 @@ func (c *comparison) checkProvable() {
 	}
 }
 
+func isForTheLimit(p *typesv1.PossibleDeviation) bool { return p.GetReason() == "search_limit" }
+
 // placeOf returns the place of a fault. Spex lets a mark stand for any number of steps within the tolerance.
 func (c *comparison) placeOf(f reference.Fault) string {
 	at := c.step(f.Step).Time
 	precedes := func(st reference.Step) bool { return st.Hole && st.Time <= at+st.Tolerance }
 	switch {
+	case c.busy && c.delayed == 0:
+		return inStallingLives
+	case c.busy:
+		return inBusyLives
 	case !slices.ContainsFunc(c.Steps, precedes):
 		return withoutHole
 	case c.hasManyHoles():

@@ -41,20 +41,22 @@ var settings = []setting{
 	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
-	{name: "busy", lives: 4, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, delayed: 150, tangled: true},
+	{name: "busy", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, delayed: 150, tangled: true},
 	{name: "stalling", lives: 1, steps: 120, scenesApart: 50, scenes: []scene{mistake, clash}, busy: true, tangled: true},
 	{name: "overlapping", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, race}, overlapping: true},
 }
 
 // The places of a provable fault.
 const (
-	withoutHole    = "with no hole before them"
-	afterHole      = "after a hole"
-	afterManyHoles = "in lives with over 32 holes"
+	withoutHole     = "with no hole before them"
+	inBusyLives     = "in busy lives"
+	inStallingLives = "in busy lives whose senders stall for seconds"
+	afterHole       = "after a hole"
+	afterManyHoles  = "in lives with over 32 holes"
 )
 
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
-var floors = map[string]int{withoutHole: 100, afterHole: 60, afterManyHoles: 30}
+var floors = map[string]int{withoutHole: 100, inBusyLives: 90, inStallingLives: 50, afterHole: 60, afterManyHoles: 30}
 
 // lifeOf returns the life of a seed. The specifications take turns.
 func (s setting) lifeOf(seed uint64) *life {

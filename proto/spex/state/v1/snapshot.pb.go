@@ -4419,9 +4419,11 @@ func (x *RareEvidence) GetUndecided() []*UndecidedFault {
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
 type UndecidedFault struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          v1.ReportKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
-	Rule          string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  v1.ReportKind          `protobuf:"varint,1,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
+	Rule  string                 `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The key of its finding, joined by zero bytes.
+	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4466,6 +4468,13 @@ func (x *UndecidedFault) GetKind() v1.ReportKind {
 func (x *UndecidedFault) GetRule() string {
 	if x != nil {
 		return x.Rule
+	}
+	return ""
+}
+
+func (x *UndecidedFault) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -6768,10 +6777,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"progressed\x18\x10 \x01(\x03R\n" +
 	"progressed\x12\x1a\n" +
 	"\bmisdated\x18\x11 \x01(\bR\bmisdated\x12;\n" +
-	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\"S\n" +
+	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
-	"\x04rule\x18\x02 \x01(\tR\x04rule\"\xa1\x02\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\xa1\x02\n" +
 	"\vOrderRecord\x12\x16\n" +
 	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12/\n" +
