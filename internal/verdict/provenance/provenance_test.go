@@ -27,3 +27,32 @@ func FuzzStamp(f *testing.F) {
 		}
 	})
 }
+
+func TestSameProcess(t *testing.T) {
+	of := func(service, replica, process string) Stamp {
+		return Fields{Service: service, Replica: replica, Process: process}.stamp()
+	}
+	withAllElse := Fields{"shop", "2.4", "r1", "orders", "7", "trace", "p1"}.stamp()
+	for name, c := range map[string]struct {
+		one, other Stamp
+		want       bool
+	}{
+		"no senders":                    {"", "", true},
+		"no sender, but a trace":        {"", Of(nil, "trace", nil), true},
+		"one replica":                   {of("shop", "r1", ""), of("shop", "r1", ""), true},
+		"one process":                   {of("shop", "r1", "p1"), of("shop", "r1", "p1"), true},
+		"one names no process":          {of("shop", "r1", "p1"), of("shop", "r1", ""), true},
+		"no other field counts":         {of("shop", "r1", "p1"), withAllElse, true},
+		"forked processes":              {of("shop", "r1", "p1"), of("shop", "r1", "p2"), false},
+		"processes without a sender":    {of("", "", "p1"), of("", "", "p2"), false},
+		"two replicas":                  {of("shop", "r1", ""), of("shop", "r2", ""), false},
+		"two replicas, one process":     {of("shop", "r1", "p1"), of("shop", "r2", ""), false},
+		"two replicas, processes alike": {of("shop", "r1", "p1"), of("shop", "r2", "p1"), false},
+		"two services":                  {of("shop", "r1", "p1"), of("bank", "r1", "p1"), false},
+		"a sender and none":             {of("shop", "", ""), "", false},
+	} {
+		if c.one.SameProcess(c.other) != c.want || c.other.SameProcess(c.one) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}

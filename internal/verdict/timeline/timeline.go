@@ -143,9 +143,10 @@ func sorted(steps []Step) []int {
 	list := make([]int, len(steps))
 	for i := range steps {
 		s := &steps[i]
-		causedByOne := slices.ContainsFunc(s.Causes, func(cause uint64) bool { return cause > 1 }) // the beginning is never arranged
+		// Many steps name the beginning as their cause, which counts only if the beginning is among them.
+		causesCount := s.Seq == 1 || slices.ContainsFunc(s.Causes, func(cause uint64) bool { return cause > 1 })
 		onlyVersions := s.Source == steps[0].Source && (s.Source == 0 || s.OnlyByVersion)
-		if causedByOne || !onlyVersions || s.Misdated || s.Choice&AsArrived != 0 {
+		if causesCount || !onlyVersions || s.Misdated || s.Choice&AsArrived != 0 {
 			return nil
 		}
 		list[i] = i

@@ -103,3 +103,51 @@ func TestTheArrivalDecidesOnlyTies(t *testing.T) {
 		}
 	}
 }
+
+// randomSteps mostly have only times, or only versions of one row. A few have other evidence.
+func randomSteps(rng *rand.Rand) []Step {
+	steps := make([]Step, 1+rng.IntN(16))
+	ofRow, first := rng.IntN(2) == 0, 1+rng.IntN(2)
+	for i := range steps {
+		s := at(rng.Int64N(20))
+		if ofRow {
+			s = s.version(rng.Uint64N(3))
+			s.Version[1], s.OnlyByVersion = rng.Uint64N(2), true
+		}
+		switch rng.IntN(6 * len(steps)) {
+		case 0:
+			s = s.after(1)
+		case 1:
+			s = s.after(uint64(first + rng.IntN(len(steps))))
+		case 2:
+			s.Source, s.OnlyByVersion = rng.Uint32N(3), false
+		case 3:
+			s.Source = rng.Uint32N(3)
+		case 4:
+			s.Misdated = true
+		case 5:
+			s.Choice = Choice(rng.IntN(32))
+		}
+		s.Seq = uint64(first + i)
+		steps[i] = s
+	}
+	return steps
+}
+
+func TestSortingAgreesWithAllEvidence(t *testing.T) {
+	compared := 0
+	for seed := range seed.Range(5000) {
+		steps := randomSteps(rand.New(rand.NewPCG(seed, 0)))
+		got := sorted(steps)
+		if got == nil {
+			continue
+		}
+		compared++
+		if want := byAllEvidence(steps); !slices.Equal(got, want) {
+			t.Fatalf("seed %d: the order of %+v is %v, want %v", seed, steps, got, want)
+		}
+	}
+	if compared < 1000 {
+		t.Errorf("only %d lists were sorted", compared)
+	}
+}
