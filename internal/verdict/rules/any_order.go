@@ -32,8 +32,8 @@ type Neighbours interface {
 	Side(i, k int) Side
 }
 
-// BreaksInAnyOrder reports whether the step i breaks a rule in each order of its neighbours. False means nothing. The state has all
-// these steps, and no order may change their actions, or a state that the rule reads.
+// BreaksInAnyOrder reports whether the step i breaks a rule in each order of its neighbours. False means nothing. The rule has a require
+// for the action of the step. The state has all these steps, and no order may change their actions, or a state that the rule reads.
 func (s *Set) BreaksInAnyOrder(state *statev1.RuleState, name string, steps Neighbours, i int) bool {
 	index := s.Index(name)
 	if index < 0 || state == nil || len(s.rules[index].ForEvery) > 0 {
@@ -69,9 +69,12 @@ type vicinity struct {
 func (v *vicinity) choices() (all [][]interval) {
 	totals, _ := v.own.totals(nil, v.rule, findEntry(v.own.state.Totals, v.index, v.key))
 	for i, total := range v.own.readable(v.rule, totals) {
-		if isLast(v.totals[i]) {
+		switch {
+		case total.unknown != nil && (total.unknown.reason == noTotals || total.unknown.reason == overLimit): // no step makes it known again
+			all = append(all, nil)
+		case isLast(v.totals[i]):
 			all = append(all, v.lastValues(v.totals[i]))
-		} else {
+		default:
 			all = append(all, v.bounds(v.totals[i], total))
 		}
 	}
@@ -86,13 +89,13 @@ func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, conc
 	c := &v.other
 	v.steps.Load(i, c.Step)
 	ofAnyAction := operand.Op == "previous"
-	if ofAnyAction && !c.changes(operand) || !ofAnyAction && c.Action != operand.Action {
+	if ofAnyAction && !slices.ContainsFunc(v.previous, c.changes) || !ofAnyAction && c.Action != operand.Action {
 		return given, false
 	}
 	switch key, why := c.key(v.rule); {
-	case why != nil:
+	case why != nil: // the rule forgets all its previous values then
 		return value{unknown: why}, true
-	case key != v.key:
+	case key != v.key, ofAnyAction && !c.changes(operand):
 		return given, false
 	case ofAnyAction:
 		return c.data(operand.Field, operand.Type), true
