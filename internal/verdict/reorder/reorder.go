@@ -49,7 +49,8 @@ type Problem struct {
 // A Verdict is what has become of a fault.
 type Verdict struct {
 	Kind Kind
-	// Reached is the latest step that the proof has judged. No step that is proved to follow it can upset the proof.
+	// Reached is the latest step that the proof has judged. A step that is proved to follow all steps up to that one cannot
+	// upset the proof.
 	Reached int
 }
 
