@@ -27,13 +27,13 @@ type savings struct {
 }
 
 // earned returns the work that an instance has earned in its life.
-func (in *instance) earned() uint64 {
-	return in.seq*earnedPerStep + uint64(max(in.updatedAt()-in.createdAt, 0)/earnedEvery)
+func (in *instance) earned(now int64) uint64 {
+	return in.seq*earnedPerStep + uint64(max(now-in.createdAt, 0)/earnedEvery)
 }
 
 // debt returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
-func (in *instance) debt() uint64 {
-	debt := in.savings.paidAt - min(in.savings.paidAt, in.earned())
+func (in *instance) debt(now int64) uint64 {
+	debt := in.savings.paidAt - min(in.savings.paidAt, in.earned(now))
 	if debt > 2*maxSavings {
 		return 0
 	}
@@ -41,8 +41,8 @@ func (in *instance) debt() uint64 {
 }
 
 // longBudget returns the budget for a long search, or 0 if the savings are too low for one to be worth beginning.
-func (in *instance) longBudget(c prompt) int {
-	left := maxSavings - int(in.debt())
+func (in *instance) longBudget(c prompt, now int64) int {
+	left := maxSavings - int(in.debt(now))
 	switch {
 	case c.ofPause:
 		return pauseWork
@@ -53,10 +53,10 @@ func (in *instance) longBudget(c prompt) int {
 }
 
 // savingsAfter returns the savings of an instance after some work.
-func (in *instance) savingsAfter(work int) savings {
+func (in *instance) savingsAfter(work int, now int64) savings {
 	after := in.savings
 	if work > 0 {
-		after.paidAt = in.earned() + in.debt() + uint64(work)
+		after.paidAt = in.earned(now) + in.debt(now) + uint64(work)
 	}
 	return after
 }

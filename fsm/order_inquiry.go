@@ -19,6 +19,9 @@ type prompt struct {
 	ofEvidence, ofTimer, ofPause bool
 }
 
+// isOfStep reports whether a step or a mark has come.
+func (c prompt) isOfStep() bool { return !c.ofTimer && !c.ofPause }
+
 // maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
 const maxProofReach = 32
 
@@ -30,16 +33,18 @@ type inquiry struct {
 	was *instance
 	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
 	last, edge int
+	// retries is set if the instance can afford another search for what is undecided.
+	retries bool
 	// replayed has the faults that a replay has just found.
 	replayed []fault
 }
 
 // inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
 func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
-	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was}
+	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was, retries: was.longBudget(c, s.entry.now) > 0}
 	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
 	switch {
-	case c.ofPause:
+	case !c.isOfStep():
 		q.edge = q.Len()
 	case c.ofEvidence && !q.isBusy(): // the change may remove all that spoke against another order of much earlier steps
 		q.edge = 0
@@ -101,7 +106,7 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 // isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it.
 func (q *inquiry) isSettled(f fault, i int) bool {
 	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
-		return q.was.longBudget(q.prompt) == 0 && !q.mayBeTouched(i)
+		return !q.retries && !q.mayBeTouched(i)
 	}
 	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }

@@ -40,17 +40,18 @@ func (s *Shard) reconsider(rec *record, p *specState, why occasion) (withdrawn [
 func (s *judge) searchIfInDoubt(rec *record, p *specState, why occasion) *revision {
 	in := rec.live
 	c := prompt{place: in.seq, ofTimer: why.ofTimer, ofPause: why.ofPause}
-	met, first := in.firstThatMayBeMet(), in.seq
-	switch {
-	case met != in.seq:
-		c.place = in.firstPlace(met)
-	case why.ofPause:
-		first = in.seq - min(in.seq, maxPassed)
-	case !p.hasRecentFault(in):
+	first := in.seq
+	if c.isOfStep() {
+		c.place = in.firstPlace(in.firstThatMayBeMet())
+	} else if c.ofPause {
+		first -= min(in.seq, maxPassed)
+	}
+	mayMeet := c.place < in.history.place(in.seq)
+	if !mayMeet && !c.ofPause && !p.hasRecentFault(in) {
 		return nil
 	}
 	open := s.inquire(p, in, in, c, first).openFaults(nil)
-	if len(open) == 0 && met == in.seq && !p.faultyMoment(in) {
+	if len(open) == 0 && !mayMeet && !p.faultyMoment(in) {
 		return nil
 	}
 	from := min(c.place, in.firstOfMoment())

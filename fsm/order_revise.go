@@ -53,6 +53,8 @@ type orderSearch struct {
 	replays int
 	// byTime is the arrangement of steps in which none keeps the order of arrival.
 	byTime []int
+	// missed has the deadlines that the instance has missed as it is.
+	missed []fault
 	// undecided has the faults that replays excuse.
 	undecided []fault
 	// gaveUp is set if trySwaps has reached its limit.
@@ -87,6 +89,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	if mayDiffer && (!o.reproduces() || o.losesAName()) {
 		return nil
 	}
+	o.missed = o.missedDeadlines()
 	o.events = draft.eventsAfter(base, s.entry.level)
 	slices.SortFunc(o.events, func(a, b event) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeAll {
@@ -210,13 +213,46 @@ func (o *orderSearch) beginReplay(steps []timeline.Step, events []event) *replay
 
 // expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
 func (o *orderSearch) expireAsBefore(r *replay) {
-	was, now := o.rec.live, o.judge.entry.now
-	if !was.hasUndecidedDeadline() && !slices.ContainsFunc(o.old.findings, func(f noted) bool { return f.isOfDeadline() }) {
+	if len(o.missed) == 0 {
 		return
 	}
-	o.judge.expireLike(r, o.p, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-		return o.old.net(faultOf(f), false) > 0 || was.hasExcused(d, f, now)
-	})
+	hasPassed := o.hasPassed
+	if o.judge.entry.level < feature.Search {
+		hasPassed = o.hasPassedAsReleased
+	}
+	o.judge.expireLike(r, o.p, hasPassed)
+}
+
+// missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
+func (o *orderSearch) missedDeadlines() (list []fault) {
+	for _, f := range o.old.findings {
+		if f.isOfDeadline() && o.old.net(f.fault, false) > 0 {
+			list = append(list, f.fault)
+		}
+	}
+	for _, e := range o.old.events {
+		for _, u := range o.rec.live.history.at(e.seq).rare.GetUndecided() {
+			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
+				list = append(list, f)
+			}
+		}
+	}
+	return list
+}
+
+// hasPassed reports whether a deadline is a missed one, although another step may have opened it in this order. Otherwise each order
+// would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
+func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	own := faultOf(f)
+	if o.old.net(own, false) > 0 {
+		return true
+	}
+	runs := func(other *statev1.RuleDeadline) bool {
+		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
+	}
+	isOver := d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
+	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
+	return isOver && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
 }
 
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.

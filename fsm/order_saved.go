@@ -143,10 +143,14 @@ func (p *specState) apartAtAge(age uint64) uint64 {
 // reaches reports whether a replay up to a place may begin at a saved state.
 func (in *instance) reaches(base *statev1.SavedState, place uint64) bool {
 	h, steps := &in.history, place-base.Seq
-	if firstAfter(base) < h.first || steps > maxPassed {
+	if !h.has(firstAfter(base)) && steps > 0 || steps > maxPassed {
 		return false
 	}
-	return steps < MaxReplayed || h.has(base.LastSeq) && h.at(in.latest()).when(0, 0).Time-h.at(base.LastSeq).when(0, 0).Time <= lastSeconds
+	if steps < MaxReplayed {
+		return true
+	}
+	served := h.at(base.Seq + 2*maxSavedApart) // no later state may be kept for the steps up to this one
+	return h.at(in.latest()).when(0, 0).Time-served.when(0, 0).Time <= lastSeconds
 }
 
 // saveAtPlace saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
@@ -293,7 +297,7 @@ func (in *instance) wellPlaced() bool {
 	if slices.ContainsFunc(in.saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
 		return false
 	}
-	for _, base := range in.basesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeAll || in.seq <= MaxReplayed+1 }) {
+	for _, base := range in.basesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeAll || in.seq <= maxPassed }) {
 		taken := make([]bool, in.seq-base.Seq)
 		for seq := range in.stepsAfter(base) {
 			i := h.place(seq) - base.Seq - 1

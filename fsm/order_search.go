@@ -31,7 +31,7 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 	if len(bases) == 0 {
 		return nil
 	}
-	furthest, nearest, long := bases[0], bases[len(bases)-1], draft.longBudget(c)
+	furthest, nearest, long := bases[0], bases[len(bases)-1], draft.longBudget(c, s.entry.now)
 	try := func(base *statev1.SavedState) *attempt {
 		if base == furthest {
 			return s.attempt(rec, p, draft, c, base, long)
@@ -247,8 +247,8 @@ func (a *attempt) conclude(c prompt, conclusive bool, work int) *revision {
 	if reordered {
 		a.nameAvoided(a.plain, a.busy)
 	}
-	left := a.draft.savingsAfter(work)
-	left.inPause = left.inPause || len(a.undecided) > 0 && !c.ofPause
+	left := a.draft.savingsAfter(work, a.judge.entry.now)
+	left.inPause = left.inPause || len(a.undecided) > 0 && c.isOfStep()
 	a.best.rec.live.savings = left
 	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.revision

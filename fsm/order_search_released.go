@@ -6,6 +6,8 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
@@ -56,6 +58,11 @@ func (s *judge) reconsiderAsReleased(rec *record, p *specState, why occasion) *r
 	}
 	draft := *in
 	return s.reviseAsReleased(rec, p, &draft, lowest)
+}
+
+// hasPassedAsReleased is hasPassed below feature.Search.
+func (o *orderSearch) hasPassedAsReleased(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	return o.old.net(faultOf(f), false) > 0
 }
 
 // hasLateStep reports whether one of the steps that can be judged again has arrived late.

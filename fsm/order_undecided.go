@@ -27,21 +27,8 @@ func (in *instance) hasUndecided(f fault) bool {
 	return in.history.has(f.seq) && in.history.at(f.seq).isUndecided(f)
 }
 
-// hasUndecidedDeadline reports whether a search has given up about a deadline or a timeout of an instance.
-func (in *instance) hasUndecidedDeadline() bool {
-	return slices.ContainsFunc(in.possible.GetDeviations(), func(d *possible.Deviation) bool {
-		return d.Reason == possible.SearchLimit && d.Kind != ledger.Step && d.Kind != ledger.Broken
-	})
-}
-
 // idling returns the fault of the transition timeout after a step.
 func idling(seq uint64) fault { return fault{seq: seq, kind: rules.Timeout} }
-
-// hasExcused reports whether the timers have let a deadline pass that is undecided. The instance no longer has it then.
-func (in *instance) hasExcused(d *statev1.RuleDeadline, f *typesv1.Finding, now int64) bool {
-	same := func(o *statev1.RuleDeadline) bool { return o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq }
-	return d.Due < now && in.hasUndecided(faultOf(f)) && !slices.ContainsFunc(in.rules.GetDeadlines(), same)
-}
 
 // leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
 func (st *step) leaveUndecided(seq uint64, faults []fault) {

@@ -22,27 +22,32 @@ func parcelInit(id string, at time.Time) *statev1.Command {
 }
 
 // However long a history is, a late step passes at least three quarters of MaxReplayed steps, and never more than that limit.
+// It passes more only if those have happened within the last seconds.
 func TestALateStepReachesABoundedWayBack(t *testing.T) {
 	for _, c := range []struct {
 		steps, back int
+		apart       time.Duration
 		placed      bool
 	}{
-		{MaxReplayed - 2, MaxReplayed - 3, true},
-		{500, 1, true},
-		{500, MaxReplayed * 3 / 4, true},
-		{511, MaxReplayed * 3 / 4, true},
-		{500, MaxReplayed + 1, false},
+		{MaxReplayed - 2, MaxReplayed - 3, 2 * time.Second, true},
+		{500, 1, 2 * time.Second, true},
+		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{500, MaxReplayed + 1, 2 * time.Second, false},
+		{900, maxPassed - 3*maxSavedApart, 10 * time.Millisecond, true},
+		{900, maxPassed + 1, 10 * time.Millisecond, false},
+		{900, 200, 100 * time.Millisecond, false},
 	} {
 		l, s := newShardLog(t)
 		l.do(installFile(t, "parcel"))
 		begun := l.now
 		l.now = l.now.Add(time.Hour)
-		second := func(n int) time.Time { return begun.Add(time.Duration(n) * 2 * time.Second) }
+		second := func(n int) time.Time { return begun.Add(time.Duration(n) * c.apart) }
 		l.entry(parcelInit("a", second(0)), parcelStep("a", "pay", second(1)))
 		for n := range c.steps {
 			l.do(parcelStep("a", "refund", second(2+n)))
 		}
-		l.do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-time.Second)))
+		l.do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-c.apart/2)))
 		v, _ := s.Instance(Key{"default", "a"})
 		late, _ := v.Step(v.Seq)
 		entries, _ := s.Ledger("default", "parcel")
@@ -53,7 +58,11 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
 			t.Errorf("%+v: the ledger has %v", c, entries)
 		}
-		if saved := s.record(v.Key).live.saved; len(saved) > 1+MaxReplayed/maxSavedApart {
+		most := 1 + MaxReplayed/maxSavedApart
+		if c.apart < time.Second {
+			most = 2*most + 2
+		}
+		if saved := s.record(v.Key).live.saved; len(saved) > most {
 			t.Errorf("%+v: %d states are saved", c, len(saved))
 		}
 	}

@@ -56,20 +56,20 @@ type Script struct {
 
 // Loads has all loads.
 var Loads = []Load{
-	{Name: "eight-writers", YAML: Balances, write: afterOneWriter(traffic{steps: 400, perSecond: 200, writers: 8})},
-	{Name: "half-wrong", YAML: Balances, write: afterOneWriter(traffic{steps: 200, perSecond: 20, writers: 8, halfWrong: true})},
+	{Name: "eight-writers", YAML: Balances, write: afterOneWriter(Traffic{Steps: 400, PerSecond: 200, Writers: 8})},
+	{Name: "half-wrong", YAML: Balances, write: afterOneWriter(Traffic{Steps: 200, PerSecond: 20, Writers: 8, WrongEvery: 2})},
 	{Name: "old-fault", YAML: holds, write: aroundAFault},
-	{Name: "late-times", YAML: Balances, InexactTimes: true, write: afterOneWriter(traffic{steps: 400, perSecond: 200, writers: 8, lag: 10 * time.Millisecond})},
+	{Name: "late-times", YAML: Balances, InexactTimes: true, write: afterOneWriter(Traffic{Steps: 400, PerSecond: 200, Writers: 8, Lag: 10 * time.Millisecond})},
 }
 
 // Script returns the steps of a wallet that began at a time. They depend on nothing but the arguments.
 func (l Load) Script(seed uint64, began time.Time) Script { return l.write(newWallet(seed, began)) }
 
 // afterOneWriter compares traffic with correct steps of a single writer.
-func afterOneWriter(measured traffic) func(*wallet) Script {
+func afterOneWriter(measured Traffic) func(*wallet) Script {
 	return func(w *wallet) (s Script) {
-		s.Opening = append(w.open(), w.trade(traffic{steps: 200, perSecond: 5, writers: 1})...)
-		s.Baseline = w.trade(traffic{steps: 3000, perSecond: 5, writers: 1})
+		s.Opening = append(w.open(), w.trade(Traffic{Steps: 200, PerSecond: 5, Writers: 1})...)
+		s.Baseline = w.trade(Traffic{Steps: 3000, PerSecond: 5, Writers: 1})
 		s.Measured = w.trade(measured)
 		return s
 	}

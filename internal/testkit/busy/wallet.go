@@ -1,6 +1,7 @@
 package busy
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -35,7 +36,9 @@ type wallet struct {
 	now time.Time
 	// cents is the balance. Amounts are multiples of 100 and a mistake adds 1, so no other order explains a mistake.
 	cents int
-	turns int
+	// before is the balance before the last commit.
+	before int
+	turns  int
 }
 
 func newWallet(seed uint64, began time.Time) *wallet {
@@ -61,13 +64,22 @@ func (w *wallet) inTurn(action string, data map[string]string) Step {
 	return Step{Action: action, Data: data, Sender: sender(w.turns % 8), At: w.now, Arrives: w.now.Add(gathering)}
 }
 
-// traffic describes deposits and withdrawals at random times.
-type traffic struct {
-	steps, perSecond, writers int
-	// halfWrong gives every second step a wrong balance.
-	halfWrong bool
-	// lag is the longest time from a commit until its writer reads the clock.
-	lag time.Duration
+// Traffic describes deposits and withdrawals at random times.
+type Traffic struct {
+	Steps, PerSecond, Writers int
+	// Amounts is how many different amounts there are, and Gathering how long a writer gathers steps. 0 stands for the usual value.
+	Amounts   int
+	Gathering time.Duration
+	// Lag is the longest time from a commit until its writer reads the clock.
+	Lag time.Duration
+	// One step in WrongEvery has a wrong balance, and one in LostEvery overwrites the step before it. Either may be 0.
+	WrongEvery, LostEvery int
+}
+
+// Draw returns the steps of a wallet that began at a time, in the order of their arrival. The first one opens it.
+func (t Traffic) Draw(seed uint64, began time.Time) []Step {
+	w := newWallet(seed, began)
+	return append(w.open(), w.trade(t)...)
 }
 
 // writer is a process that reports one step before it commits the next.
@@ -77,19 +89,19 @@ type writer struct {
 }
 
 // trade returns the steps of some traffic in the order of their arrival.
-func (w *wallet) trade(t traffic) []Step {
-	writers := make([]writer, t.writers)
-	steps := make([]Step, t.steps)
-	meanGap := time.Second / time.Duration(t.perSecond)
+func (w *wallet) trade(t Traffic) []Step {
+	writers := make([]writer, t.Writers)
+	steps := make([]Step, t.Steps)
+	meanGap := time.Second / time.Duration(t.PerSecond)
 	for i := range steps {
 		w.now = w.now.Add(leastGap + time.Duration(w.random.ExpFloat64()*float64(meanGap-leastGap)))
 		n := w.idleWriter(writers)
-		step := w.commit(t.halfWrong && i%2 == 0)
+		step := w.commit(t, i)
 		step.Sender = sender(n)
-		step.At = w.now.Add(time.Duration(w.random.Float64() * float64(t.lag))).Truncate(time.Microsecond)
+		step.At = w.now.Add(time.Duration(w.random.Float64() * float64(t.Lag))).Truncate(time.Microsecond)
 		writers[n].reported = step.At
 		if writers[n].sends.Before(step.At) {
-			writers[n].sends = step.At.Add(gathering)
+			writers[n].sends = step.At.Add(cmp.Or(t.Gathering, gathering))
 		}
 		step.Arrives = writers[n].sends
 		steps[i] = step
@@ -110,9 +122,15 @@ func (w *wallet) idleWriter(writers []writer) int {
 	}
 }
 
-// commit changes the balance, and returns a step without a sender and times.
-func (w *wallet) commit(wrong bool) Step {
-	amount := 100 * (1 + w.random.IntN(999))
+// commit changes the balance, and returns the step i of some traffic without a sender and times.
+func (w *wallet) commit(t Traffic, i int) Step {
+	wrong := t.WrongEvery > 0 && i%t.WrongEvery == 0
+	loses := t.LostEvery > 0 && i%t.LostEvery == t.LostEvery-1
+	if loses {
+		w.cents = w.before
+	}
+	w.before = w.cents
+	amount := 100 * (1 + w.random.IntN(cmp.Or(t.Amounts, 999)))
 	action, change := "deposit", amount
 	if w.random.IntN(2) == 0 {
 		action, change = "withdraw", -amount
@@ -121,5 +139,5 @@ func (w *wallet) commit(wrong bool) Step {
 	if wrong {
 		w.cents++
 	}
-	return Step{Action: action, Data: map[string]string{"amount": strconv.Itoa(amount), "balance": strconv.Itoa(w.cents)}, Wrong: wrong}
+	return Step{Action: action, Data: map[string]string{"amount": strconv.Itoa(amount), "balance": strconv.Itoa(w.cents)}, Wrong: wrong || loses}
 }

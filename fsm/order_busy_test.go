@@ -1,0 +1,135 @@
+package fsm
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/testkit/busy"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
+	"github.com/spexio/spex/internal/verdict/possible"
+)
+
+// coveredWallet lets a wallet spend what it has got. Its steps fit in very many orders.
+const coveredWallet = `name: wallet
+model: specification
+transitions:
+  - [new, open, active]
+  - [active, [deposit, withdraw], active]
+data: {amount: number, balance: number}
+rules:
+  - {name: covered, action: withdraw, require: sum.withdraw.amount + data.amount <= sum.deposit.amount + 1000000000}
+`
+
+// playTraffic returns a wallet that has had some steps, and then a pause.
+func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.Step) *busyWallet {
+	w := newBusyWallet(t, busy.Load{YAML: yaml})
+	all := steps(w.now)
+	w.apply(w.entries(all))
+	w.now = w.now.Add(time.Minute)
+	due, _ := w.shard.Due(w.now, 10)
+	for _, d := range due {
+		w.do(d.Command())
+	}
+	if again, _ := w.shard.Due(w.now, 10); len(again) > 0 {
+		t.Errorf("%v is still due", again)
+	}
+	if got := w.outcome(); got.Stored != uint64(len(all)+1) || got.LacksStep {
+		t.Errorf("of %d steps, the wallet has %+v", len(all), got)
+	}
+	return w
+}
+
+func (w *busyWallet) reasons() (list []string) {
+	v, _ := w.shard.Instance(w.key)
+	for _, d := range v.PossibleDeviations() {
+		list = append(list, d.Reason)
+	}
+	return list
+}
+
+// add changes a number in the data of a step.
+func add(st busy.Step, field string, more int) {
+	n, _ := strconv.Atoi(st.Data[field])
+	st.Data[field] = strconv.Itoa(n + more)
+}
+
+// nthWithdrawal returns the withdrawal that has the n-th earliest time, from the end if n is negative.
+func nthWithdrawal(steps []busy.Step, n int) busy.Step {
+	list := slices.DeleteFunc(slices.Clone(steps), func(st busy.Step) bool { return st.Action != "withdraw" })
+	slices.SortFunc(list, func(a, b busy.Step) int { return a.At.Compare(b.At) })
+	return list[(n+len(list))%len(list)]
+}
+
+func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name, yaml string
+		traffic    busy.Traffic
+		// findings is how many steps are accused in the end.
+		findings uint64
+		// exact is set if nothing may be in doubt.
+		exact bool
+	}{
+		{"true times", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8}, 0, true},
+		{"true times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Amounts: 3}, 0, true},
+		{"times that are taken late", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 30 * ms}, 0, false},
+		{"late times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Lag: 30 * ms, Amounts: 3}, 0, false},
+		{"late steps that overlap for ever", busy.Balances, busy.Traffic{Steps: 400, PerSecond: 50, Writers: 8, Gathering: 500 * ms}, 0, true},
+		{"steps that pass hundreds", busy.Balances, busy.Traffic{Steps: 450, PerSecond: 200, Writers: 2, Gathering: 1500 * ms}, 0, true},
+		{"wrong balances", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, WrongEvery: 70}, 5, false},
+		{"lost updates", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, LostEvery: 99}, 3, false},
+		{"sums", coveredWallet, busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8, Lag: 10 * ms}, 0, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			for n := range seed.Range(long.Pick(1, 10)) {
+				w := playTraffic(t, tt.yaml, func(began time.Time) []busy.Step { return tt.traffic.Draw(n, began) })
+				got := w.outcome()
+				if got.Findings != tt.findings || tt.exact && got.OrderUnknown {
+					t.Errorf("seed %d: got %+v with the possible deviations %q, want %d findings", n, got, w.reasons(), tt.findings)
+				}
+			}
+		})
+	}
+}
+
+// The steps of eight writers have too many orders. A sum that is too high in each of them needs no search.
+func TestASearchThatGivesUpAccusesNobody(t *testing.T) {
+	const credit = 1_000_000_000
+	traffic := busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8}
+	// drain leaves only withdrawals of 1, of which the last few are not covered.
+	drain := func(uncovered int) func([]busy.Step) {
+		return func(steps []busy.Step) {
+			for i := range steps[1:] {
+				steps[1+i].Action, steps[1+i].Data["amount"] = "withdraw", "1"
+			}
+			add(nthWithdrawal(steps, 0), "amount", credit-traffic.Steps+uncovered)
+		}
+	}
+	for _, tt := range []struct {
+		name    string
+		change  func([]busy.Step)
+		accused bool
+		reasons []string
+	}{
+		{"all is covered", drain(0), false, nil},
+		{"another step could be the uncovered one", drain(1), false, []string{possible.SearchLimit}},
+		{"some are uncovered in each order", drain(60), true, []string{possible.SearchLimit}},
+		{"one step takes far too much", func(steps []busy.Step) { add(nthWithdrawal(steps, -1), "amount", 2*credit) }, true, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := playTraffic(t, coveredWallet, func(began time.Time) []busy.Step {
+				steps := traffic.Draw(1, began)
+				tt.change(steps)
+				return steps
+			})
+			got := w.outcome()
+			inDoubt := len(tt.reasons) > 0
+			if got.Findings > 0 != tt.accused || got.OrderUnknown != inDoubt || !slices.Equal(w.reasons(), tt.reasons) {
+				t.Errorf("got %+v with the possible deviations %q, want accused=%t and %q", got, w.reasons(), tt.accused, tt.reasons)
+			}
+		})
+	}
+}
