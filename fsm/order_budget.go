@@ -3,12 +3,14 @@ package fsm
 import "time"
 
 // The budgets of searches are counts of work, so that all replicas give up at the same point. One unit is a step that is judged.
-// A short search is always affordable. For long ones an instance saves up, so a busy one cannot stall its shard.
+// A little work is free. For the rest an instance saves up, so that a busy one cannot stall its shard. It spends the upper half of its
+// savings at once. The lower half is for the faults that further steps will hardly change any more.
 
 const (
-	// shortWork is the budget of a short search for each of its steps, and longWork the most for a long search.
-	shortWork = 8
-	longWork  = 8192
+	// freeWork is the free work for each step of a search, and shortWork the budget for each step of a short one.
+	freeWork, shortWork = 2, 8
+	// longWork is the budget of a search from the furthest state.
+	longWork = 8192
 	// An instance begins with maxSavings. It earns earnedPerStep with each step, and one unit in each earnedEvery.
 	maxSavings    = 4 * longWork
 	earnedPerStep = 48
@@ -18,7 +20,7 @@ const (
 	pauseWork = 2 * longWork
 )
 
-// savings is what an instance has left for long searches. The zero value has all.
+// savings is what an instance has left for searches. The zero value has all.
 type savings struct {
 	// paidAt is what the instance must have earned in its life to have all again.
 	paidAt uint64
@@ -34,29 +36,37 @@ func (in *instance) earned(now int64) uint64 {
 // debt returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
 func (in *instance) debt(now int64) uint64 {
 	debt := in.savings.paidAt - min(in.savings.paidAt, in.earned(now))
-	if debt > 2*maxSavings {
+	if debt > maxSavings {
 		return 0
 	}
 	return debt
 }
 
-// longBudget returns the budget for a long search, or 0 if the savings are too low for one to be worth beginning.
-func (in *instance) longBudget(c prompt, now int64) int {
-	left := maxSavings - int(in.debt(now))
-	switch {
+// means is what an instance can afford.
+type means struct {
+	// short is the budget for each step of a short search.
+	short int
+	// long is the budget of a long search, and aged that for faults which further steps will hardly change. Either may be 0.
+	long, aged int
+}
+
+func (in *instance) means(c prompt, now int64) means {
+	switch left := maxSavings - int(in.debt(now)); {
 	case c.ofPause:
-		return pauseWork
-	case left < longWork/2:
-		return 0
+		return means{short: shortWork, long: pauseWork, aged: pauseWork}
+	case left >= maxSavings/2:
+		return means{short: shortWork, long: longWork, aged: longWork}
+	case left >= longWork:
+		return means{short: freeWork, aged: longWork}
 	}
-	return min(left, longWork)
+	return means{short: freeWork}
 }
 
 // savingsAfter returns the savings of an instance after some work.
 func (in *instance) savingsAfter(work int, now int64) savings {
 	after := in.savings
 	if work > 0 {
-		after.paidAt = in.earned(now) + in.debt(now) + uint64(work)
+		after.paidAt = in.earned(now) + min(in.debt(now)+uint64(work), maxSavings)
 	}
 	return after
 }

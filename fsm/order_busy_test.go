@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/testkit/busy"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/possible"
 )
 
@@ -50,6 +52,32 @@ func (w *busyWallet) reasons() (list []string) {
 	return list
 }
 
+// misjudged compares the accused steps with the wrong ones. For a lost update, a step beside it may be blamed.
+func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
+	var accused, wrong []time.Time
+	v, _ := w.shard.Instance(w.key)
+	for _, seq := range v.InOrder() {
+		if st, _ := v.Step(seq); st.Conformance == conformance.Forbidden {
+			accused = append(accused, st.EventTime)
+		}
+	}
+	for _, st := range steps {
+		if st.Wrong {
+			wrong = append(wrong, st.At)
+		}
+	}
+	lacking := func(some, others []time.Time, what string) {
+		for _, at := range some {
+			if !slices.ContainsFunc(others, func(o time.Time) bool { return o.Sub(at).Abs() <= 100*time.Millisecond }) {
+				list = append(list, fmt.Sprint(what, " at ", at.Format("05.000")))
+			}
+		}
+	}
+	lacking(accused, wrong, "a false accusation")
+	lacking(wrong, accused, "no deviation")
+	return list
+}
+
 // add changes a number in the data of a step.
 func add(st busy.Step, field string, more int) {
 	n, _ := strconv.Atoi(st.Data[field])
@@ -68,27 +96,29 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 	for _, tt := range []struct {
 		name, yaml string
 		traffic    busy.Traffic
-		// findings is how many steps are accused in the end.
-		findings uint64
 		// exact is set if nothing may be in doubt.
 		exact bool
 	}{
-		{"true times", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8}, 0, true},
-		{"true times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Amounts: 3}, 0, true},
-		{"times that are taken late", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 30 * ms}, 0, false},
-		{"late times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Lag: 30 * ms, Amounts: 3}, 0, false},
-		{"late steps that overlap for ever", busy.Balances, busy.Traffic{Steps: 400, PerSecond: 50, Writers: 8, Gathering: 500 * ms}, 0, true},
-		{"steps that pass hundreds", busy.Balances, busy.Traffic{Steps: 450, PerSecond: 200, Writers: 2, Gathering: 1500 * ms}, 0, true},
-		{"wrong balances", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, WrongEvery: 70}, 5, false},
-		{"lost updates", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, LostEvery: 99}, 3, false},
-		{"sums", coveredWallet, busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8, Lag: 10 * ms}, 0, true},
+		{"true times", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8}, true},
+		{"true times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Amounts: 3}, true},
+		{"times that are taken late", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 30 * ms}, false},
+		{"late times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Lag: 30 * ms, Amounts: 3}, false},
+		{"late steps that overlap for ever", busy.Balances, busy.Traffic{Steps: 400, PerSecond: 50, Writers: 8, Gathering: 500 * ms}, true},
+		{"steps that pass hundreds", busy.Balances, busy.Traffic{Steps: 450, PerSecond: 200, Writers: 2, Gathering: 1500 * ms}, true},
+		{"wrong balances", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, WrongEvery: 70}, false},
+		{"lost updates", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, LostEvery: 99}, false},
+		{"many lost updates", busy.Balances, busy.Traffic{Steps: 200, PerSecond: 20, Writers: 8, Lag: 10 * ms, LostEvery: 10}, false},
+		{"sums", coveredWallet, busy.Traffic{Steps: 200, PerSecond: 200, Writers: 8, Lag: 10 * ms}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for n := range seed.Range(long.Pick(1, 10)) {
-				w := playTraffic(t, tt.yaml, func(began time.Time) []busy.Step { return tt.traffic.Draw(n, began) })
-				got := w.outcome()
-				if got.Findings != tt.findings || tt.exact && got.OrderUnknown {
-					t.Errorf("seed %d: got %+v with the possible deviations %q, want %d findings", n, got, w.reasons(), tt.findings)
+				var steps []busy.Step
+				w := playTraffic(t, tt.yaml, func(began time.Time) []busy.Step {
+					steps = tt.traffic.Draw(n, began)
+					return steps
+				})
+				if wrong := w.misjudged(steps); len(wrong) > 0 || tt.exact && w.outcome().OrderUnknown {
+					t.Errorf("seed %d: %q, with the possible deviations %q", n, wrong, w.reasons())
 				}
 			}
 		})

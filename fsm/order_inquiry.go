@@ -33,15 +33,14 @@ type inquiry struct {
 	was *instance
 	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
 	last, edge int
-	// retries is set if the instance can afford another search for what is undecided.
-	retries bool
+	means      means
 	// replayed has the faults that a replay has just found.
 	replayed []fault
 }
 
 // inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
 func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
-	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was, retries: was.longBudget(c, s.entry.now) > 0}
+	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was, means: was.means(c, s.entry.now)}
 	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
 	switch {
 	case !c.isOfStep():
@@ -103,10 +102,11 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 	return list
 }
 
-// isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it.
+// isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it. An undecided fault counts as
+// settled while the instance cannot afford another search for it.
 func (q *inquiry) isSettled(f fault, i int) bool {
 	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
-		return !q.retries && !q.mayBeTouched(i)
+		return q.means.long == 0 && (q.means.aged == 0 || q.mayBeTouched(i))
 	}
 	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }

@@ -22,7 +22,9 @@ type attempt struct {
 	open, proved []fault
 	// rivals is the first place of a step that may change places with the step of an open fault.
 	rivals uint64
-	work   int
+	// aged is set if further steps will hardly change one of those faults.
+	aged bool
+	work int
 }
 
 // search is revise from feature.Search on. It judges at least the steps from a place on again.
@@ -31,19 +33,22 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 	if len(bases) == 0 {
 		return nil
 	}
-	furthest, nearest, long := bases[0], bases[len(bases)-1], draft.longBudget(c, s.entry.now)
-	try := func(base *statev1.SavedState) *attempt {
-		if base == furthest {
-			return s.attempt(rec, p, draft, c, base, long)
-		}
-		return s.attempt(rec, p, draft, c, base, 0)
+	furthest, nearest, afford := bases[0], bases[len(bases)-1], draft.means(c, s.entry.now)
+	paid := 0
+	try := func(base *statev1.SavedState, budget int) *attempt {
+		a := s.attempt(rec, p, draft, c, base, budget)
+		paid += a.price()
+		return a
 	}
 
-	// Look near the change.
-	near := draft.nearBase(bases, from)
-	a := try(near)
+	// Look near the change. In a short history, that is all.
+	near, budget := draft.nearBase(bases, from), 0
+	if near == furthest {
+		budget = afford.long
+	}
+	a := try(near, budget)
 	if a == nil && near != nearest {
-		a = try(nearest)
+		a = try(nearest, 0)
 	}
 	if a == nil {
 		return nil
@@ -51,25 +56,25 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 	if a.best.refused != nil {
 		return a.refusal()
 	}
+	conclusive := a.base == furthest
 
-	// Look from before all steps that may change places with those at fault. A calm instance can afford to skip this.
-	if middle := lastBefore(bases, a.rivals); len(a.open) > 0 && middle.Seq < a.base.Seq && (a.busy || long == 0) {
-		a = a.or(try(middle))
-	}
-	if a.base == furthest {
-		return a.conclude(c, true, a.work-a.shortBudget())
-	}
-	if len(a.open) == 0 || long == 0 {
-		return a.conclude(c, false, 0)
+	// Look from before all steps that may change places with those at fault. An accusation that is in doubt needs that in any case.
+	middle := lastBefore(bases, a.rivals)
+	worthIt := a.busy && afford.long > 0 || a.accusesBeforeBase() && a.longBudget(afford) == 0
+	if len(a.open) > 0 && middle.Seq < a.base.Seq && worthIt {
+		a = a.or(try(middle, 0))
+		paid += a.replayed()
 	}
 
 	// Look from as far back as there is a state.
-	far := try(furthest)
-	if !far.isUsable() {
-		return a.conclude(c, true, 0)
+	searchedSo := a.base == furthest && budget > 0
+	if long := a.longBudget(afford); long > 0 && !searchedSo && !(conclusive && subset(a.open, a.proved)) {
+		far := try(furthest, long)
+		paid += far.replayed()
+		a = a.or(far)
+		conclusive = !far.isUsable()
 	}
-	a = a.or(far)
-	return a.conclude(c, a == far, far.work+far.replayed())
+	return a.conclude(c, conclusive || a.base == furthest, paid)
 }
 
 // basesFor returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
@@ -95,7 +100,7 @@ func lastBefore(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
 const maxRepented = 8
 
 // nearBase returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
-// times, it lies before them, since the reason may have gone.
+// times, it lies before them, since the reason may have gone. If it can, it also lies before the swap for a fault after it.
 func (in *instance) nearBase(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
 	near := lastBefore(bases, place)
 	if !in.orderUnknown {
@@ -110,13 +115,15 @@ func (in *instance) nearBase(bases []*statev1.SavedState, place uint64) *statev1
 	if against > maxRepented {
 		return near
 	}
+	near = lastBefore(bases, first)
 	for _, base := range slices.Backward(bases) {
 		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
-		if base.Seq < first && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
+		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= maxSavedApart
+		if isNear && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
 			return base
 		}
 	}
-	return bases[0]
+	return near
 }
 
 // attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
@@ -137,21 +144,52 @@ func (s *judge) attempt(rec *record, p *specState, draft *instance, c prompt, ba
 	q := s.inquire(p, o.best.rec.live, rec.live, c, base.Seq+1)
 	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
 	if slices.ContainsFunc(a.open, a.canExcuse) {
-		a.searchOrders(q, max(budget, a.shortBudget()))
+		a.searchOrders(q, max(budget, q.means.short*a.size()))
 	}
 	a.rivals = draft.seq
 	for _, f := range a.open {
 		if i := q.index(f.seq); i >= 0 {
 			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].place)
+			a.aged = a.aged || !q.mayBeTouched(i)
 		}
 	}
 	return a
 }
 
-func (a *attempt) shortBudget() int { return shortWork * (len(a.events) + minSavedApart) }
+// size is the number of steps by which a short budget is counted.
+func (a *attempt) size() int { return len(a.events) + minSavedApart }
 
-// replayed returns the work of the replays of an attempt.
-func (a *attempt) replayed() int { return (a.replays + 1) * len(a.events) }
+// price returns the work of the search that is not free. It takes nil.
+func (a *attempt) price() int {
+	if a == nil {
+		return 0
+	}
+	return max(a.work-freeWork*a.size(), 0)
+}
+
+// replayed returns the work of the replays of an attempt. It takes nil.
+func (a *attempt) replayed() int {
+	if a == nil {
+		return 0
+	}
+	return (a.replays + 1) * len(a.events)
+}
+
+// longBudget returns what an instance spends on a long search for the open faults, or 0.
+func (a *attempt) longBudget(afford means) int {
+	switch {
+	case len(a.open) == 0:
+		return 0
+	case a.aged:
+		return afford.aged
+	}
+	return afford.long
+}
+
+// accusesBeforeBase reports whether an open fault stands that the attempt cannot excuse.
+func (a *attempt) accusesBeforeBase() bool {
+	return slices.ContainsFunc(a.open, func(f fault) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
+}
 
 // canExcuse reports whether the step of a fault is among those that the attempt judges again.
 func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
@@ -218,7 +256,7 @@ func (a *attempt) or(further *attempt) *attempt {
 		return a
 	}
 	gaveUpSooner := len(further.open) > len(a.open) && !subset(further.open, further.proved)
-	if gaveUpSooner && !slices.ContainsFunc(a.open, func(f fault) bool { return !a.canExcuse(f) }) {
+	if gaveUpSooner && !a.accusesBeforeBase() {
 		return a
 	}
 	return further

@@ -42,7 +42,7 @@ type Fault struct {
 type Problem struct {
 	Steps  int
 	Faults []Fault
-	// Budget is the work after which the search gives up.
+	// Budget is the work after which the search gives up. It then only finishes its order.
 	Budget int
 }
 
@@ -76,31 +76,29 @@ type Result struct {
 	Work     int
 }
 
-const (
-	// patience is how many steps the first pass tries without getting further, before it concedes a fault.
-	patience = 64
-	// glance is the patience with which it compares the faults that it could concede.
-	glance = 8
-)
-
 // Run searches. Its result depends on nothing but the problem and the answers of the judge.
 func Run(p Problem, j Judge) Result {
 	g := newGraph(p, j)
 	best := g.goodOrder()
-	verdicts := make([]Verdict, len(p.Faults))
 	left := g.faultsOf(best)
-	for i, f := range p.Faults {
-		verdicts[i].Kind = Proved
-		if !left[i] || f.Proved {
-			continue
-		}
-		switch w := g.walk(nil, left.with(false, i), p.Budget); {
-		case w.arrived:
-			best, left = w.furthest, g.faultsOf(w.furthest)
-		case w.gaveUp:
-			verdicts[i].Kind = Undecided
-		default:
-			verdicts[i].Reached = w.reached
+	verdicts := make([]Verdict, len(p.Faults))
+	// A proof is cheaper once the other faults are few, so those go first that are easy to avoid.
+	for _, patience := range []int{patience, p.Budget} {
+		for i, f := range p.Faults {
+			if f.Proved {
+				verdicts[i].Kind = Proved
+			}
+			if !left[i] || verdicts[i].Kind == Proved {
+				continue
+			}
+			switch w := g.walk(nil, left.with(false, i), patience); {
+			case w.arrived:
+				best, left = w.furthest, g.faultsOf(w.furthest)
+			case w.gaveUp:
+				verdicts[i].Kind = Undecided
+			default:
+				verdicts[i] = Verdict{Kind: Proved, Reached: w.reached}
+			}
 		}
 	}
 	res := Result{Verdicts: verdicts, Work: g.work}
@@ -127,6 +125,12 @@ func (s faultSet) with(in bool, faults ...int) faultSet {
 	return s
 }
 
+func (s faultSet) add(faults []int) {
+	for _, f := range faults {
+		s[f] = true
+	}
+}
+
 // faultsOf returns the faults of a whole order. nil stands for the plain order.
 func (g *graph) faultsOf(order path) faultSet {
 	if order == nil {
@@ -134,47 +138,8 @@ func (g *graph) faultsOf(order path) faultSet {
 	}
 	set := make(faultSet, len(g.Faults))
 	for _, e := range order {
-		for _, f := range e.faults {
-			set[f] = true
-		}
+		set.add(e.faults)
 	}
 	return set
 }
 
-// goodOrder returns an order with few faults, or nil if it finds none but the plain one.
-func (g *graph) goodOrder() path {
-	conceded := make(faultSet, len(g.Faults))
-	for i, f := range g.Faults {
-		conceded[i] = f.Proved
-	}
-	var settled path
-	for slices.Contains(conceded, false) && !g.exhausted() {
-		w := g.walk(settled, conceded, patience)
-		if w.arrived {
-			return w.furthest
-		}
-		settled = g.pastTheFault(w.furthest, conceded)
-		if settled == nil { // this way has only faults that the plain order lacks
-			conceded[slices.Index(conceded, false)] = true
-		} else {
-			conceded = conceded.with(true, settled[len(settled)-1].faults...)
-		}
-	}
-	return nil
-}
-
-// pastTheFault extends a path that is stuck by the faulty step after which it gets furthest. It returns nil if there is none.
-func (g *graph) pastTheFault(stuck path, conceded faultSet) (best path) {
-	furthest := 0
-	for _, e := range g.waysAfter(stuck) {
-		longer := append(slices.Clip(stuck), e)
-		w := g.walk(longer, conceded.with(true, e.faults...), glance)
-		if w.arrived {
-			return longer
-		}
-		if len(w.furthest) > furthest {
-			best, furthest = longer, len(w.furthest)
-		}
-	}
-	return best
-}
