@@ -52,29 +52,32 @@ func (w *busyWallet) reasons() (list []string) {
 	return list
 }
 
-// misjudged compares the accused steps with the wrong ones. For a lost update, a step beside it may be blamed.
+// misjudged compares the accused steps with the wrong ones. For a lost update, the step that it overwrites may be blamed, or one that
+// is close to either.
 func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
-	var accused, wrong []time.Time
+	const closely = 100 * time.Millisecond
+	var accused []time.Time
 	v, _ := w.shard.Instance(w.key)
 	for _, seq := range v.InOrder() {
 		if st, _ := v.Step(seq); st.Conformance == conformance.Forbidden {
 			accused = append(accused, st.EventTime)
 		}
 	}
-	for _, st := range steps {
-		if st.Wrong {
-			wrong = append(wrong, st.At)
+	unexplained := slices.Clone(accused)
+	steps = slices.SortedFunc(slices.Values(steps), func(a, b busy.Step) int { return a.At.Compare(b.At) })
+	for i, st := range steps {
+		if !st.Wrong {
+			continue
 		}
-	}
-	lacking := func(some, others []time.Time, what string) {
-		for _, at := range some {
-			if !slices.ContainsFunc(others, func(o time.Time) bool { return o.Sub(at).Abs() <= 100*time.Millisecond }) {
-				list = append(list, fmt.Sprint(what, " at ", at.Format("05.000")))
-			}
+		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= closely && at.Sub(st.At) <= closely }
+		if !slices.ContainsFunc(accused, isNear) {
+			list = append(list, fmt.Sprint("no deviation at ", st.At))
 		}
+		unexplained = slices.DeleteFunc(unexplained, isNear)
 	}
-	lacking(accused, wrong, "a false accusation")
-	lacking(wrong, accused, "no deviation")
+	for _, at := range unexplained {
+		list = append(list, fmt.Sprint("a false accusation at ", at))
+	}
 	return list
 }
 
@@ -105,6 +108,8 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 		{"late times and few amounts", busy.Balances, busy.Traffic{Steps: 150, PerSecond: 100, Writers: 4, Lag: 30 * ms, Amounts: 3}, false},
 		{"late steps that overlap for ever", busy.Balances, busy.Traffic{Steps: 400, PerSecond: 50, Writers: 8, Gathering: 500 * ms}, true},
 		{"steps that pass hundreds", busy.Balances, busy.Traffic{Steps: 450, PerSecond: 200, Writers: 2, Gathering: 1500 * ms}, true},
+		{"late steps, late times and few amounts", busy.Balances, busy.Traffic{Steps: 200, PerSecond: 100, Writers: 8, Lag: 50 * ms, Gathering: 400 * ms, Amounts: 2}, false},
+		{"a crowd", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 300, Writers: 16, Lag: 50 * ms, Gathering: 400 * ms}, false},
 		{"wrong balances", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, WrongEvery: 70}, false},
 		{"lost updates", busy.Balances, busy.Traffic{Steps: 300, PerSecond: 200, Writers: 8, Lag: 10 * ms, LostEvery: 99}, false},
 		{"many lost updates", busy.Balances, busy.Traffic{Steps: 200, PerSecond: 20, Writers: 8, Lag: 10 * ms, LostEvery: 10}, false},

@@ -26,11 +26,16 @@ func (s *judge) closeness(p *specState, in *instance) closeness {
 
 // isCloseTo reports whether two steps are of different processes, and their times prove no order.
 func (st *step) isCloseTo(o *step, c closeness) bool {
+	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c)
+}
+
+// hasCloseTime reports whether the times of two steps prove no order, if they are of different processes.
+func (st *step) hasCloseTime(o *step, c closeness) bool {
 	if st.happened() == 0 || o.happened() == 0 || !st.hasTimeOf(o, c) {
 		return false
 	}
 	oneClock := st.database != 0 && st.database == o.database
-	if oneClock || st.hasProcessOf(o, c) {
+	if oneClock {
 		return false
 	}
 	later := st

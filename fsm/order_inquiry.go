@@ -22,8 +22,12 @@ type prompt struct {
 // isOfStep reports whether a step or a mark has come.
 func (c prompt) isOfStep() bool { return !c.ofTimer && !c.ofPause }
 
-// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
-const maxProofReach = 32
+const (
+	// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
+	maxProofReach = 32
+	// maxNeighbours is how many steps before a change an inquiry takes in at least.
+	maxNeighbours = MaxReplayed * 3 / 4
+)
 
 // An inquiry tells which faults among the recent steps of an instance are open.
 type inquiry struct {
@@ -36,6 +40,8 @@ type inquiry struct {
 	means      means
 	// replayed has the faults that a replay has just found.
 	replayed []fault
+	// among is nil until it is needed.
+	among *rules.Neighbourhood
 }
 
 // inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
@@ -163,9 +169,9 @@ func (q *inquiry) inAnyOrder(f fault, i int) bool {
 	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.p.accepted.Len() == 0 {
 		return true
 	}
-	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || slices.ContainsFunc(q.steps, func(st recentStep) bool { return st.isDerived() })
+	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())
-	if byValues && q.p.ruleSet.BreaksInAnyOrder(q.in.rules, f.rule, &q.recent, i) {
+	if byValues && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
 	clashes := q.clashesWith(f, i)
@@ -173,6 +179,13 @@ func (q *inquiry) inAnyOrder(f fault, i int) bool {
 		isCause := slices.Contains(st.rare.GetCauses(), q.steps[k].when.Seq)
 		return k == i || isCause || readsState && q.moves(k) || clashes(k)
 	})
+}
+
+func (q *inquiry) neighbourhood() *rules.Neighbourhood {
+	if q.among == nil {
+		q.among = q.p.ruleSet.Among(q.in.rules, &q.recent)
+	}
+	return q.among
 }
 
 // clashesWith returns whether a step may change what the rule of a fault remembers at the step i.

@@ -56,6 +56,9 @@ func newProber(o *orderSearch, r *recent, plain []fault) *prober {
 	return j
 }
 
+// isProbing reports whether only the faults of the present step matter.
+func (s *judge) isProbing() bool { return s.replaying != nil && s.replaying.probes }
+
 // Take implements reorder.Judge.
 func (j *prober) Take(i int) reorder.Outcome {
 	in := j.in

@@ -2,6 +2,9 @@ package fsm
 
 import (
 	"slices"
+	"sort"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -18,6 +21,8 @@ type recent struct {
 	steps []recentStep
 	// races counts the steps whose order with the step before them is not proved. Without such a step, the whole order is.
 	races int
+	// hasDerived is set if another order could change what a step is.
+	hasDerived bool
 }
 
 type recentStep struct {
@@ -25,7 +30,8 @@ type recentStep struct {
 	when timeline.Step
 	// place is that of its bridge, if it has one.
 	place, bridge uint64
-	// contacts is nil until it is needed.
+	// replica is a hash of its name. Like contacts, it is filled in when it is needed.
+	replica  uint64
 	contacts rules.Contacts
 }
 
@@ -60,8 +66,9 @@ func (s *judge) recentSteps(p *specState, in *instance, from uint64) recent {
 			r.steps = append(r.steps, st)
 		}
 	}
-	for i := 1; i < len(r.steps); i++ {
-		if r.mayChangePlaces(i-1, i) {
+	for i := range r.steps {
+		r.hasDerived = r.hasDerived || r.steps[i].isDerived()
+		if i > 0 && r.mayChangePlaces(i-1, i) {
 			r.races++
 		}
 	}
@@ -84,8 +91,7 @@ func (r *recent) index(seq uint64) int {
 
 // firstFrom returns the first step at a place or after it.
 func (r *recent) firstFrom(place uint64) int {
-	i, _ := slices.BinarySearchFunc(r.steps, place, func(st recentStep, place uint64) int { return int(int64(st.place - place)) })
-	return i
+	return sort.Search(len(r.steps), func(i int) bool { return r.steps[i].place >= place })
 }
 
 // unordered reports whether nothing proves the order of two steps.
@@ -95,7 +101,7 @@ func (r *recent) unordered(i, k int) bool {
 		a, b = b, a
 	}
 	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.is(toldTwice) || b.is(toldTwice))
-	isClose := a.isCloseTo(b.step, r.close)
+	isClose := a.hasCloseTime(b.step, r.close) && !r.haveOneProcess(a, b)
 	if !isClose && !mayBeInDoubt {
 		return false
 	}
@@ -103,7 +109,17 @@ func (r *recent) unordered(i, k int) bool {
 	if a.when.Follows(&b.when, overtaken) || b.when.Follows(&a.when, !overtaken) {
 		return false
 	}
-	return isClose || a.when.InDoubt(&b.when, overtaken, a.when.Doubt > 0 && a.hasProcessOf(b.step, r.close))
+	return isClose || a.when.InDoubt(&b.when, overtaken, a.when.Doubt > 0 && r.haveOneProcess(a, b))
+}
+
+// haveOneProcess is step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
+func (r *recent) haveOneProcess(a, b *recentStep) bool {
+	for _, st := range [...]*recentStep{a, b} {
+		if st.replica == 0 {
+			st.replica = xxhash.Sum64String(st.stamp.Fields().Replica)
+		}
+	}
+	return a.replica == b.replica && a.hasProcessOf(b.step, r.close)
 }
 
 // mayChangePlaces is unordered, but also for the steps of one transaction.

@@ -141,7 +141,7 @@ func (s *judge) attempt(rec *record, p *specState, draft *instance, c prompt, ba
 	if len(o.faults) == 0 && !p.hasRecentFault(o.best.rec.live) {
 		return a
 	}
-	q := s.inquire(p, o.best.rec.live, rec.live, c, base.Seq+1)
+	q := s.inquire(p, o.best.rec.live, rec.live, c, min(base.Seq+1, c.place-min(c.place, maxNeighbours)))
 	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
 	if slices.ContainsFunc(a.open, a.canExcuse) {
 		a.searchOrders(q, max(budget, q.means.short*a.size()))
@@ -195,14 +195,14 @@ func (a *attempt) accusesBeforeBase() bool {
 func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
 
 // isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
-// the saved state was chosen among many, and so must be far from the fault. And only a change near the fault will have it searched again.
+// the saved state was chosen among many, and so must be far from the fault, and have no undecided one. And only a change near the fault will have it searched again.
 func (a *attempt) isLasting(q *inquiry, f fault, reached int) bool {
 	i := q.index(f.seq)
 	if !a.busy || i < 0 {
 		return true
 	}
 	nearBase := a.base != beforeAll && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
-	return !nearBase && (f.isOfDeadline() || reached <= i+maxProofReach)
+	return !nearBase && !a.draft.hasUndecidedBefore(a.base) && (f.isOfDeadline() || reached <= i+maxProofReach)
 }
 
 // searchOrders makes the best order that package reorder finds the best one of the attempt.

@@ -27,6 +27,17 @@ func (in *instance) hasUndecided(f fault) bool {
 	return in.history.has(f.seq) && in.history.at(f.seq).isUndecided(f)
 }
 
+// hasUndecidedBefore reports whether one of the last steps in a saved state has an undecided fault.
+func (in *instance) hasUndecidedBefore(base *statev1.SavedState) bool {
+	h := &in.history
+	for seq := max(base.Seq-min(base.Seq, maxProofReach*2), h.first); seq <= in.seq; seq++ {
+		if len(h.at(seq).rare.GetUndecided()) > 0 && !h.comesAfter(base, seq) {
+			return true
+		}
+	}
+	return false
+}
+
 // idling returns the fault of the transition timeout after a step.
 func idling(seq uint64) fault { return fault{seq: seq, kind: rules.Timeout} }
 

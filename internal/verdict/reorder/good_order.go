@@ -17,6 +17,9 @@ func (g *graph) goodOrder() path {
 	for i, f := range g.Faults {
 		conceded[i] = f.Proved
 	}
+	if !slices.Contains(conceded, false) {
+		return nil
+	}
 	var settled path
 	for plainUntil := 0; len(settled) <= g.Steps; {
 		if !slices.Contains(conceded, false) {

@@ -142,4 +142,3 @@ func (g *graph) faultsOf(order path) faultSet {
 	}
 	return set
 }
-

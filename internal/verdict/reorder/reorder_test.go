@@ -93,13 +93,14 @@ func TestASmallBudgetIsKeptAndProvesNothingWrong(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		y := randomToy(rng)
 		orders := y.faultsOfAllOrders()
-		onePath := (len(y.steps) + 1) * (1 + maxExtra) // the judge may have to catch up before its last step
+		// The judge may have to catch up before its last step. Then the search finishes its order, for which it tries three places.
+		paths := (1 + 3) * (len(y.steps) + 1) * (1 + maxExtra)
 		for _, budget := range []int{0, 1, 2 + rng.IntN(8), 10 + rng.IntN(20), 30 + rng.IntN(70)} {
 			s := y.search(t, budget)
 			if err := cmp.Or(s.checkOrder(), s.checkProofs(orders)); err != nil {
 				t.Fatalf("seed %d, budget %d: %v", seed, budget, err)
 			}
-			if s.Work < s.work || s.Work > budget+onePath {
+			if s.Work < s.work || s.Work > budget+paths {
 				t.Fatalf("seed %d, budget %d: the work is %d, and that of the judge %d", seed, budget, s.Work, s.work)
 			}
 			if s.count(reorder.Undecided) > 0 && s.Work < budget {

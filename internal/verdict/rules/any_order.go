@@ -32,16 +32,40 @@ type Neighbours interface {
 	Side(i, k int) Side
 }
 
+// A Neighbourhood judges the steps among some neighbours. It remembers what it has read of them.
+type Neighbourhood struct {
+	steps Neighbours
+	// own has the step that is judged, and other the neighbour that was read last.
+	own, other check
+	// gifts has those of the neighbours for each operand, the latest step first.
+	gifts map[*typesv1.Instruction][]gift
+}
+
+// A gift is what a step adds to a count or a sum, or leaves as a last value. The value is unknown if its key is.
+type gift struct {
+	value
+	key string
+	// isRead is set once the rest is filled in, and concerns if the step gives anything.
+	isRead, concerns bool
+}
+
+// Among returns the neighbourhood of some steps. The state has all of them.
+func (s *Set) Among(state *statev1.RuleState, steps Neighbours) *Neighbourhood {
+	return &Neighbourhood{
+		steps: steps, own: check{Step: &Step{}, set: s, state: state}, other: check{Step: &Step{}, set: s}, gifts: map[*typesv1.Instruction][]gift{},
+	}
+}
+
 // BreaksInAnyOrder reports whether the step i breaks a rule in each order of its neighbours. False means nothing. The rule has a require
-// for the action of the step. The state has all these steps, and no order may change their actions, or a state that the rule reads.
-func (s *Set) BreaksInAnyOrder(state *statev1.RuleState, name string, steps Neighbours, i int) bool {
+// for the action of the step. No order may change the actions of the steps, or a state that the rule reads.
+func (n *Neighbourhood) BreaksInAnyOrder(name string, i int) bool {
+	s := n.own.set
 	index := s.Index(name)
-	if index < 0 || state == nil || len(s.rules[index].ForEvery) > 0 {
+	if index < 0 || n.own.state == nil || len(s.rules[index].ForEvery) > 0 {
 		return false
 	}
-	v := vicinity{rule: s.rules[index], steps: steps, at: i}
-	v.own, v.other = check{Step: &Step{}, set: s, state: state}, check{Step: &Step{}, set: s}
-	steps.Load(i, v.own.Step)
+	v := vicinity{Neighbourhood: n, rule: s.rules[index], at: i}
+	n.steps.Load(i, v.own.Step)
 	var why *cause
 	v.key, why = v.own.key(v.rule)
 	if why != nil {
@@ -52,17 +76,21 @@ func (s *Set) BreaksInAnyOrder(state *statev1.RuleState, name string, steps Neig
 	for _, intervals := range choices {
 		readings = min(readings*len(intervals), maxReadings+1)
 	}
-	return 0 < readings && readings <= maxReadings && v.breaksFor(make([]interval, 0, len(choices)), choices)
+	if readings == 0 || readings > maxReadings {
+		return false
+	}
+	v.condition, v.requirement = bind(v.when, v.own.Step), bind(v.code, v.own.Step)
+	return v.breaksFor(make([]interval, 0, len(choices)), choices)
 }
 
 // vicinity is a step that a rule checks, among its neighbours.
 type vicinity struct {
+	*Neighbourhood
 	*rule
-	steps Neighbours
-	at    int
-	key   string
-	// own has the step, and other the neighbour that was looked at last.
-	own, other check
+	at  int
+	key string
+	// condition and requirement are when and require for the step.
+	condition, requirement formula
 }
 
 // choices returns what each element of memory.values may be. An element has no choice if that is unknown.
@@ -84,23 +112,40 @@ func (v *vicinity) choices() (all [][]interval) {
 	return all
 }
 
-// gives returns what the neighbour i adds to a count or a sum, or leaves as a last value. The value is unknown if its key is.
+// gives returns the gift of the neighbour i for the key of the step.
 func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, concerns bool) {
+	gifts, age := v.gifts[operand], v.steps.Len()-1-i
+	if age >= len(gifts) {
+		gifts = append(gifts, make([]gift, age+1-len(gifts))...)
+		v.gifts[operand] = gifts
+	}
+	g := &gifts[age]
+	if !g.isRead {
+		*g = v.read(i, operand)
+		g.isRead = true
+	}
+	if !g.concerns || g.key != v.key && g.key != lostKey {
+		return given, false
+	}
+	return g.value, true
+}
+
+// read returns the gift of the neighbour i. It has lostKey if its key is unknown.
+func (v *vicinity) read(i int, operand *typesv1.Instruction) gift {
 	c := &v.other
 	v.steps.Load(i, c.Step)
 	ofAnyAction := operand.Op == "previous"
 	if ofAnyAction && !slices.ContainsFunc(v.previous, c.changes) || !ofAnyAction && c.Action != operand.Action {
-		return given, false
+		return gift{}
 	}
-	switch key, why := c.key(v.rule); {
+	key, why := c.key(v.rule)
+	switch {
 	case why != nil: // the rule forgets all its previous values then
-		return value{unknown: why}, true
-	case key != v.key, ofAnyAction && !c.changes(operand):
-		return given, false
+		return gift{value: value{unknown: why}, key: lostKey, concerns: true}
 	case ofAnyAction:
-		return c.data(operand.Field, operand.Type), true
+		return gift{value: c.data(operand.Field, operand.Type), key: key, concerns: len(v.previous) == 1 || c.changes(operand)}
 	}
-	return c.counted(v.rule, operand, value{}), true
+	return gift{value: c.counted(v.rule, operand, value{}), key: key, concerns: true}
 }
 
 // bounds returns the interval of a count or a sum, given its value after all steps.
@@ -162,6 +207,6 @@ func (v *vicinity) breaksFor(operands []interval, choices [][]interval) bool {
 	if len(choices) > 0 {
 		return !slices.ContainsFunc(choices[0], func(s interval) bool { return !v.breaksFor(append(operands, s), choices[1:]) })
 	}
-	selected := len(v.when) == 0 || intervalOf(v.when, v.own.Step, operands) == exactly(truth(true))
-	return selected && intervalOf(v.code, v.own.Step, operands) == exactly(truth(false))
+	selected := len(v.when) == 0 || v.condition.over(operands) == exactly(truth(true))
+	return selected && v.requirement.over(operands) == exactly(truth(false))
 }

@@ -156,7 +156,7 @@ func TestNoOrderExcusesAStepThatBreaksInAnyOrder(t *testing.T) {
 				n := neighbours{steps[older:], randomProofs(rng, len(steps)-older)}
 				before, after := p.stateAfter(nil, steps[:older]), p.stateAfter(nil, steps)
 				for i, st := range n.steps {
-					if st.Action != "a" || !p.set.BreaksInAnyOrder(after, "r", n, i) {
+					if st.Action != "a" || !p.set.Among(after, n).BreaksInAnyOrder("r", i) {
 						continue
 					}
 					claims++
@@ -209,7 +209,7 @@ func TestPlainCasesOfBreaksInAnyOrder(t *testing.T) {
 				n.steps = append(n.steps, *p.step(strings.Fields("0s " + line)))
 			}
 		}
-		if got := p.set.BreaksInAnyOrder(p.stateAfter(nil, n.steps), "r", n, first); got != c.want {
+		if got := p.set.Among(p.stateAfter(nil, n.steps), n).BreaksInAnyOrder("r", first); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

@@ -12,33 +12,52 @@ func exactly(v value) interval { return interval{v, v} }
 
 func (s interval) isExact() bool { return s.low == s.high }
 
-// intervalOf is evaluate for a memory of intervals.
-func intervalOf(code []instruction, st *Step, memory []interval) interval {
+// A formula is an expression for one step. It has the value of each operand that is not in the memory of its rule.
+type formula struct {
+	code     []instruction
+	operands []value
+}
+
+func bind(code []instruction, st *Step) formula {
+	f := formula{code: code, operands: make([]value, len(code))}
+	for i := range code {
+		if in := &code[i]; in.operands == 0 && !in.readsMemory() {
+			f.operands[i] = in.operand(st, nil)
+		}
+	}
+	return f
+}
+
+func (in *instruction) readsMemory() bool {
+	switch in.Op {
+	case "count", "sum", "last", "last_time", "previous":
+		return true
+	}
+	return false
+}
+
+// over is evaluate for a memory of intervals.
+func (f formula) over(memory []interval) interval {
+	code := f.code
 	if len(code) == 0 {
 		return anything
 	}
 	stack := make([]interval, 0, 6)
 	for i := range code {
-		switch in, top := &code[i], len(stack)-1; in.operands {
-		case 0:
-			stack = append(stack, in.operandInterval(st, memory))
-		case 1:
+		switch in, top := &code[i], len(stack)-1; {
+		case in.operands == 0 && in.readsMemory():
+			stack = append(stack, memory[in.total])
+		case in.operands == 0:
+			stack = append(stack, exactly(f.operands[i]))
+		case in.operands == 1:
 			stack[top] = in.unaryInterval(stack[top])
-		case 2:
+		case in.operands == 2:
 			stack[top-1], stack = combineIntervals(in.Op, stack[top-1], stack[top]), stack[:top]
 		default:
 			stack[top-2], stack = chooseInterval(stack[top-2], stack[top-1], stack[top]), stack[:top-1]
 		}
 	}
 	return stack[0]
-}
-
-func (in *instruction) operandInterval(st *Step, memory []interval) interval {
-	switch in.Op {
-	case "count", "sum", "last", "last_time", "previous":
-		return memory[in.total]
-	}
-	return exactly(in.operand(st, nil))
 }
 
 func (in *instruction) unaryInterval(s interval) interval {

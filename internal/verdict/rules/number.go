@@ -196,6 +196,9 @@ func (a number) decimal() string {
 		sign, a = "-", a.negated()
 	}
 	a, fraction := a.divided(unit)
+	if fraction == 0 && a.hi == 0 {
+		return sign + strconv.FormatUint(a.lo, 10)
+	}
 	high, low := a.divided(unit)
 	whole := cmp.Or(strings.TrimLeft(fmt.Sprintf("%d%018d", high.lo, low), "0"), "0")
 	return sign + whole + strings.TrimSuffix(strings.TrimRight(fmt.Sprintf(".%018d", fraction), "0"), ".")

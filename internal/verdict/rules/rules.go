@@ -173,6 +173,8 @@ type Step struct {
 	Unsure bool
 	// OfRow is set for a record that is no step, if it is a change in a database.
 	OfRow bool
+	// Terse is set if nobody will read the values of a finding.
+	Terse bool
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
 	// shown is set by a migration: until then, records that were no step may have changed the fields of the step.
@@ -385,7 +387,10 @@ func (c *check) require(r *rule, key string, m memory) *cause {
 func (c *check) findBroken(r *rule, key string, m memory) *typesv1.Finding {
 	c.state.Broken |= r.bit()
 	f := c.find(Broken, r)
-	f.Key, f.Values, f.FieldSeq = shortKey(key), r.operands(c.Step, m.values), m.since
+	f.Key, f.FieldSeq = shortKey(key), m.since
+	if !c.Terse {
+		f.Values = r.operands(c.Step, m.values)
+	}
 	return f
 }
 
