@@ -15,6 +15,8 @@ const (
 	maxSavings    = 4 * longWork
 	earnedPerStep = 48
 	earnedEvery   = int64(time.Millisecond)
+	// turnWork is the price of another order for a deadline that has passed. That order may bring up the next deadline, but not for ever.
+	turnWork = longWork / 4
 	// Once the steps of an instance have paused for a while, what is undecided gets one search with pauseWork.
 	pause     = int64(2 * time.Second)
 	pauseWork = 2 * longWork
@@ -58,6 +60,8 @@ func (in *instance) means(c prompt, now int64) means {
 		return means{short: shortWork, long: longWork, aged: longWork}
 	case left >= longWork:
 		return means{short: freeWork, aged: longWork}
+	case c.ofTimer:
+		return means{}
 	}
 	return means{short: freeWork}
 }

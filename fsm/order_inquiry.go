@@ -109,10 +109,10 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 }
 
 // isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it. An undecided fault counts as
-// settled while the instance cannot afford another search for it.
+// settled for a timer, and while the instance cannot afford another search for it.
 func (q *inquiry) isSettled(f fault, i int) bool {
 	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
-		return q.means.long == 0 && (q.means.aged == 0 || q.mayBeTouched(i))
+		return q.ofTimer || q.means.long == 0 && (q.means.aged == 0 || q.mayBeTouched(i))
 	}
 	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }

@@ -285,6 +285,9 @@ func (a *attempt) conclude(c prompt, conclusive bool, work int) *revision {
 	if reordered {
 		a.nameAvoided(a.plain, a.busy)
 	}
+	if c.ofTimer && !slices.Equal(a.old.events, a.best.events) {
+		work += turnWork
+	}
 	left := a.draft.savingsAfter(work, a.judge.entry.now)
 	left.inPause = left.inPause || len(a.undecided) > 0 && c.isOfStep()
 	a.best.rec.live.savings = left

@@ -57,6 +57,7 @@ const (
 
 func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 	const closely = " (close_steps)"
+	others := strings.Repeat("; set n=2 t=15s by=a", 150)
 	charges := strings.Repeat("; charge t=15s by=a", 150)
 	for _, tt := range []struct{ name, file, script, want string }{
 		{"a handover", "plan", handover, activatedEarly + closely},
@@ -85,6 +86,10 @@ func TestAPossibleDeviationKeepsItsName(t *testing.T) {
 		{"a rule that the next version lacks", "rental", "; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a; migrate lenient; close t=20s by=a; insure t=20.01s by=b",
 			`close; rule "covered" is broken` + closely},
 		{"a deadline", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a; wait", `rule "soon" is overdue` + closely},
+
+		{"a deadline beyond the reach of a search", "questions", "; set n=1 t=10.1s by=b; ask n=1 t=10.102s by=a" + others + "; wait", `rule "soon" is overdue (search_limit)`},
+		{"but not if its step was not close", "questions", "; set n=1 t=9s by=b; ask n=1 t=10.102s by=a" + others + "; wait", "soon"},
+		{"or had another key", "questions", "; set n=3 t=10.1s by=b; ask n=1 t=10.102s by=a" + others + "; wait", "soon"},
 
 		{"a missing step", "rental", "; pay t=10s missing=refused; close t=20s", "new --[close]-> closed (refused)"},
 		{"its mark comes later", "rental", "; close t=20s; pay t=10s missing=dropped", "new --[close]-> closed (dropped)"},

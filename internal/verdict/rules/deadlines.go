@@ -66,6 +66,9 @@ func (c *check) expire(now int64) {
 func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	f := c.set.lateFinding(d)
 	c.findings = append(c.findings, f)
+	if d.Unordered {
+		c.unordered = append(c.unordered, f)
+	}
 	return f
 }
 

@@ -71,6 +71,27 @@ func (c *check) meetAlongside() {
 	}
 }
 
+// Opened returns the deadlines of rules that the latest step has opened.
+func Opened(state *statev1.RuleState, seq uint64) []*statev1.RuleDeadline {
+	all := state.GetDeadlines()
+	first := len(all)
+	for first > 0 && all[first-1].Seq == seq {
+		first--
+	}
+	return all[first:]
+}
+
+// WouldMeet reports whether a step has an action and the key that a deadline waits for, and does not open it again.
+func (s *Set) WouldMeet(st *Step, d *statev1.RuleDeadline) bool {
+	for _, u := range s.byAction[st.Action] {
+		if u.index == int(d.Rule) && u.closes && !u.triggers {
+			key, why := (&check{Step: st, set: s}).key(u.rule)
+			return why == nil && key == d.Key
+		}
+	}
+	return false
+}
+
 // Meets reports whether a step has an action and the key that the deadline of a finding waits for.
 func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 	if !slices.Contains(s.Expects(f.Rule), st.Action) {

@@ -230,17 +230,20 @@ type Result struct {
 	Signs Signs
 	// PossiblyBroken is the set of the rules that the step breaks unless a missing step explains it. They are unchecked.
 	PossiblyBroken uint64
+	// Unordered has the findings about deadlines that a step may have met in another order.
+	Unordered []*typesv1.Finding
 }
 
 // check is the work on one step.
 type check struct {
 	*Step
-	set      *Set
-	state    *statev1.RuleState
-	findings []*typesv1.Finding
-	remarked []*typesv1.Finding
-	passed   uint64
-	signs    Signs
+	set       *Set
+	state     *statev1.RuleState
+	findings  []*typesv1.Finding
+	remarked  []*typesv1.Finding
+	unordered []*typesv1.Finding
+	passed    uint64
+	signs     Signs
 	// wasUnchecked, possiblyBroken and impossible are those of the result.
 	wasUnchecked, possiblyBroken uint64
 	impossible                   bool
@@ -264,7 +267,7 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 }
 
 func (c *check) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.possiblyBroken}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.possiblyBroken, c.unordered}
 }
 
 // Concerns reports whether Check may do anything for a step with this action and target.

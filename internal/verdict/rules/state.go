@@ -40,7 +40,7 @@ func cloneDeadlines(all []*statev1.RuleDeadline) []*statev1.RuleDeadline {
 		room[i] = statev1.RuleDeadline{
 			Rule: d.Rule, Key: d.Key, Seq: d.Seq, Action: d.Action, Within: d.Within, Due: d.Due, EventDue: d.EventDue, Overdue: d.Overdue,
 			ReportedBy: d.ReportedBy, Unreported: d.Unreported, Happened: d.Happened, Earlier: cloneAll(d.Earlier), CountsFrom: d.CountsFrom,
-			InGap: d.InGap, Repeats: d.Repeats,
+			InGap: d.InGap, Repeats: d.Repeats, Unordered: d.Unordered,
 		}
 		list[i] = &room[i]
 	}

@@ -3637,7 +3637,9 @@ type RuleDeadline struct {
 	CountsFrom v1.CountsFrom `protobuf:"varint,710,opt,name=counts_from,json=countsFrom,proto3,enum=spex.types.v1.CountsFrom" json:"counts_from,omitempty"`
 	InGap      bool          `protobuf:"varint,711,opt,name=in_gap,json=inGap,proto3" json:"in_gap,omitempty"`
 	// With unreported: an earlier version has reported this stay in the state, by another timeout.
-	Repeats       bool `protobuf:"varint,712,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Repeats bool `protobuf:"varint,712,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// A step that would meet it stands before the step that opened it, and nothing proves that order. From feature level 12 on.
+	Unordered     bool `protobuf:"varint,713,opt,name=unordered,proto3" json:"unordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3773,6 +3775,13 @@ func (x *RuleDeadline) GetInGap() bool {
 func (x *RuleDeadline) GetRepeats() bool {
 	if x != nil {
 		return x.Repeats
+	}
+	return false
+}
+
+func (x *RuleDeadline) GetUnordered() bool {
+	if x != nil {
+		return x.Unordered
 	}
 	return false
 }
@@ -6684,7 +6693,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\x04R\aunknown\x12\x18\n" +
 	"\afilling\x18\x03 \x01(\x04R\afilling\x12\x14\n" +
-	"\x05whole\x18\x04 \x01(\bR\x05whole\"\xc9\x03\n" +
+	"\x05whole\x18\x04 \x01(\bR\x05whole\"\xe8\x03\n" +
 	"\fRuleDeadline\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -6704,7 +6713,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vcounts_from\x18\xc6\x05 \x01(\x0e2\x19.spex.types.v1.CountsFromR\n" +
 	"countsFrom\x12\x16\n" +
 	"\x06in_gap\x18\xc7\x05 \x01(\bR\x05inGap\x12\x19\n" +
-	"\arepeats\x18\xc8\x05 \x01(\bR\arepeats\"z\n" +
+	"\arepeats\x18\xc8\x05 \x01(\bR\arepeats\x12\x1d\n" +
+	"\tunordered\x18\xc9\x05 \x01(\bR\tunordered\"z\n" +
 	"\x10ReplacedDeadline\x12\x1f\n" +
 	"\vreported_by\x18\x01 \x01(\x04R\n" +
 	"reportedBy\x12\x16\n" +

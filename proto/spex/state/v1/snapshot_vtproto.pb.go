@@ -1392,6 +1392,18 @@ func (m *RuleDeadline) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unordered {
+		i--
+		if m.Unordered {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x2c
+		i--
+		dAtA[i] = 0xc8
+	}
 	if m.Repeats {
 		i--
 		if m.Repeats {
@@ -3659,6 +3671,9 @@ func (m *RuleDeadline) SizeVT() (n int) {
 		n += 3
 	}
 	if m.Repeats {
+		n += 3
+	}
+	if m.Unordered {
 		n += 3
 	}
 	n += len(m.unknownFields)
@@ -8115,6 +8130,26 @@ func (m *RuleDeadline) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Repeats = bool(v != 0)
+		case 713:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unordered", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unordered = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
