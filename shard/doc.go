@@ -60,7 +60,8 @@
 // else.
 //
 // The work of an entry is bounded too (internal/node/effort). What exceeds that budget is postponed, and those instances take turns
-// (postponed.go). The commands of other instances pass them.
+// (postponed.go). The commands of other instances pass them. In the backlog of an instance, the steps of different processes are sorted
+// by their event times.
 //
 // # Linearizable reads
 //

@@ -7,7 +7,8 @@ import (
 )
 
 // postponed has the commands that have left the lanes of their callers, and for which the budget of an entry did not suffice.
-// Their instances take turns. No command overtakes a postponed one of its instance. The queue's mutex guards it.
+// Their instances take turns. No command overtakes a postponed one of its instance, except in a backlog; see placeOf.
+// The queue's mutex guards it.
 type postponed struct {
 	of map[effort.Instance][]item
 	// turns has the keys of that map in the order of their turns.
@@ -53,8 +54,22 @@ func (p *postponed) add(it item) {
 	if !p.has(cmd) {
 		p.turns = append(p.turns, cmd.Instance)
 	}
-	p.of[cmd.Instance] = append(p.of[cmd.Instance], it)
+	waiting := p.of[cmd.Instance]
+	p.of[cmd.Instance] = slices.Insert(waiting, placeOf(it, waiting), it)
 	p.commands++
+}
+
+// backlog is how many commands of an instance must wait before their steps are sorted. Until then, their arrival is evidence.
+const backlog = 16
+
+// placeOf returns the place of a command among those of its instance that wait. In a backlog, the steps of concurrent calls go by
+// their times. Otherwise each wait would make steps later, later steps would cost more, and the backlog would never end.
+func placeOf(it item, waiting []item) int {
+	place, cmd := len(waiting), it.effort()
+	for len(waiting) >= backlog && place > 0 && waiting[place-1].call != it.call && cmd.MayOvertake(waiting[place-1].effort()) {
+		place--
+	}
+	return place
 }
 
 // take removes one command of each instance in turn, until no more fit. It drops abandoned ones.

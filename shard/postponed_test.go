@@ -11,6 +11,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/node/effort"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // budgetWith returns a budget in which one step of any of these instances uses up an entry.
@@ -55,6 +58,45 @@ func TestOtherInstancesPassCostlyOnesWhichTakeTurns(t *testing.T) {
 	}
 	if addSteps(q, "", "a", 1) == nil {
 		t.Error("the node itself is refused")
+	}
+}
+
+func TestABacklogOfSeveralProcessesGoesByTime(t *testing.T) {
+	const each = 2 * backlog
+	// The writer a has the even times, and b the odd ones.
+	steps := func(replica string, first int64, change func(*statev1.Step)) (c *call, data [][]byte) {
+		c = &call{caller: replica, done: make(chan struct{}), results: make([]Applied, each), left: each}
+		for n := range int64(each) {
+			cmd := put("wallet")
+			st := cmd.GetStep()
+			st.EventTime, st.Stamp = first+2*n, string(provenance.Of(&typesv1.Sender{Service: "shop", Replica: replica}, "", nil))
+			change(st)
+			c.efforts, data = append(c.efforts, effort.Describe(cmd)), append(data, []byte{byte(first + 2*n)})
+		}
+		return c, data
+	}
+	for _, tt := range []struct {
+		name, second string
+		change       func(*statev1.Step)
+		sorted       bool
+	}{
+		{"two processes", "b", func(*statev1.Step) {}, true},
+		{"one process", "a", func(*statev1.Step) {}, false},
+		{"steps with a fixed place", "b", func(st *statev1.Step) { st.ExpectedSeq = 7 }, false},
+		{"a clock in doubt", "b", func(st *statev1.Step) { st.DoubtMillis = 7 }, false},
+	} {
+		q := newQueue(1000, budgetWith(t, "wallet"))
+		q.add(steps("a", 2, func(*statev1.Step) {}))
+		q.add(steps(tt.second, 3, tt.change))
+		var times []byte
+		for q.length() > 0 {
+			for _, it := range q.take(MaxEntryCommands, MaxEntryBytes) {
+				times = append(times, it.data...)
+			}
+		}
+		if len(times) != 2*each || slices.IsSorted(times) != tt.sorted {
+			t.Errorf("%s: the steps leave with the times %v", tt.name, times)
+		}
 	}
 }
 

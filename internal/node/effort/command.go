@@ -30,6 +30,15 @@ type order struct {
 	version, process uint64
 	// doubtful is set if the command may have the history judged again, whatever came before it.
 	doubtful bool
+	// free is set for a step of a named process, whose time alone gives it its place.
+	free bool
+}
+
+// MayOvertake reports whether a step has happened before one of another process that waits already. If both wait, the earlier one is
+// cheaper first.
+func (c Command) MayOvertake(waiting Command) bool {
+	a, b := c.order, waiting.order
+	return a.free && b.free && a.process != b.process && a.eventTime < b.eventTime
 }
 
 // Describe returns the Command of cmd, and keeps nothing of cmd.
@@ -63,6 +72,8 @@ func orderOf(cmd *statev1.Command) order {
 	if position := step.GetObservation().GetPosition(); position != nil && !position.GetGlobal() {
 		o.version = position.GetMajor()
 	}
+	hasFixedPlace := step.GetExpectedSeq() != 0 || step.GetBehind() != "" || step.GetObservation().GetPosition() != nil
+	o.free = sender.Replica != "" && o.eventTime != 0 && !o.doubtful && !hasFixedPlace
 	return o
 }
 
