@@ -204,15 +204,15 @@ func (s *judge) beginReplay(rec *record, p *specState, from *instance, base *sta
 // progressAt returns that of a saved state. It looks back to a step that has the latest time so far.
 func (in *instance) progressAt(base *statev1.SavedState) progress {
 	at, h := progress{place: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.history
-	for seq, n := base.LastSeq, 0; h.has(seq) && at.complete; seq, n = h.before(seq), n+1 {
+	for seq, n := base.LastSeq, 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
 		st := h.at(seq)
-		if seq > 1 {
+		if seq > 1 && (st.happened() != 0 || st.is(movable)) { // as in reachOf
 			at.latest = max(at.latest, st.when(0, 0).Time)
 		}
-		if st.is(newest) {
+		at.complete = len(st.rare.GetMissingCauses()) == 0
+		if st.is(newest) || !at.complete {
 			break
 		}
-		at.complete = st.is(movable) && len(st.rare.GetMissingCauses()) == 0 && n < MaxReplayed
 	}
 	return at
 }
