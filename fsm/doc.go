@@ -108,9 +108,12 @@
 //   - A step in order looks at the latest step alone. A late one goes into a draft of the instance, which the one judge replays from a
 //     saved state with its outputs muted. So it does with the instance as it was. Only the differences are counted or withdrawn
 //     (withdrawal.go).
-//   - The order by time is tried first. Another one is taken only if it has some of the same faults and no others, and only four
-//     kinds are tried: within a transaction, with the clocks that are in doubt corrected, the order of arrival within the tolerance,
-//     and close steps of different processes swapped. Searching until the steps fit would hide faults.
+//   - A saved state is that at a place, so late steps may overlap for ever (order_saved.go).
+//   - The order by time is tried first, with the steps of a transaction sorted. Another order is taken only if it has some of the same
+//     faults and no others. Searching until the steps fit would hide faults.
+//   - Most faults need no search: an earlier one has settled them, or they are plainly faults in any order (order_inquiry.go). For the
+//     others, package reorder tries one step at a time (order_search.go), with a replay that can take steps back (order_probe.go).
+//   - A search has a budget (order_budget.go). A fault about which it gives up is a possible deviation (order_undecided.go).
 //   - A replay lets no deadline pass that the timers have not reported. They alone know the watermarks.
 //   - A replay crosses a migration only if the new version finds in the earlier steps what the old one did. It never crosses what is
 //     no step, such as a past.

@@ -21,7 +21,7 @@ const (
 	// the last seconds of their instance.
 	MaxReplayed = 128
 	// maxPassed bounds the steps that it can pass then, and lastSeconds is that time.
-	maxPassed   = 512
+	maxPassed   = 4 * MaxReplayed
 	lastSeconds = int64(10 * time.Second)
 	// The steps between two saved states are a quarter of the history limit, within these bounds.
 	minSavedApart, maxSavedApart = 8, 32
