@@ -13,9 +13,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// maxReplays bounds the orders that one revision tries.
-const maxReplays = 12
-
 // revision is an instance as it would be with a changed history. Nothing is changed until Shard.adopt.
 type revision struct {
 	p    *specState
@@ -182,11 +179,6 @@ func subset(some, all []fault) bool {
 	return !slices.ContainsFunc(some, func(f fault) bool { return !slices.Contains(all, f) })
 }
 
-// improves reports whether an order has only some faults of the best one, and no others.
-func (o *orderSearch) improves(faults []fault) bool {
-	return len(faults) < len(o.faults) && subset(faults, o.faults)
-}
-
 // replay judges the draft in an arrangement, which follows from the choices of steps.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 	o.replays++
@@ -209,133 +201,6 @@ func (o *orderSearch) beginReplay(steps []timeline.Step, events []event) *replay
 		st.leaveUndecided(steps[i].Seq, o.undecided)
 	}
 	return x
-}
-
-// expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
-func (o *orderSearch) expireAsBefore(r *replay) {
-	if len(o.missed) == 0 {
-		return
-	}
-	hasPassed := o.hasPassed
-	if o.judge.entry.level < feature.Search {
-		hasPassed = o.hasPassedAsReleased
-	}
-	o.judge.expireLike(r, o.p, hasPassed)
-}
-
-// missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
-func (o *orderSearch) missedDeadlines() (list []fault) {
-	for _, f := range o.old.findings {
-		if f.isOfDeadline() && o.old.net(f.fault, false) > 0 {
-			list = append(list, f.fault)
-		}
-	}
-	for _, e := range o.old.events {
-		for _, u := range o.rec.live.history.at(e.seq).rare.GetUndecided() {
-			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
-				list = append(list, f)
-			}
-		}
-	}
-	return list
-}
-
-// hasPassed reports whether a deadline is a missed one, although another step may have opened it in this order. Otherwise each order
-// would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
-func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-	own := faultOf(f)
-	if o.old.net(own, false) > 0 {
-		return true
-	}
-	runs := func(other *statev1.RuleDeadline) bool {
-		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
-	}
-	isOver := d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
-	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
-	return isOver && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
-}
-
-// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
-// Otherwise each report would make the other order look better, without an end.
-func (o *orderSearch) faultsOf(r *replay) []fault {
-	list, s, in := r.faults(o.p, o.judge.entry.level), o.judge, r.rec.live
-	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
-		return list
-	}
-	if len(in.rules.GetDeadlines()) > 0 {
-		o.p.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-			if d.Due < s.entry.now {
-				list = append(list, faultOf(f))
-			}
-			return false
-		})
-	}
-	s.beginIdle(o.p, in)
-	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
-		list = append(list, idling(in.latest()))
-	}
-	return list
-}
-
-// reportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
-func (in *instance) reportedOverdue() bool {
-	return in.timedOut != 0 && in.timedOut == in.latest() || anyOverdue(in.rules)
-}
-
-// try changes the choices of some steps. It keeps the change if the instance then has only some of its faults, and no others.
-func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
-	if len(o.faults) == 0 || o.replays >= maxReplays {
-		return
-	}
-	steps, changed := slices.Clone(o.steps), false
-	for _, i := range indexes {
-		steps[i].Choice = change(steps[i].Choice)
-		changed = changed || steps[i].Choice != o.steps[i].Choice
-	}
-	if !changed {
-		return
-	}
-	arranged := timeline.Arrange(steps)
-	if !timeline.Tolerated(steps, arranged, o.byTime) {
-		o.replays++
-		return
-	}
-	r := o.replay(steps, arranged)
-	if r.refused != nil {
-		return
-	}
-	if faults := o.faultsOf(r); o.improves(faults) {
-		o.best, o.steps, o.faults = r, steps, faults
-	}
-}
-
-// tryMoments tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
-// They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
-func (o *orderSearch) tryMoments() {
-	if len(o.faults) == 0 {
-		return
-	}
-	for _, moment := range slices.Backward(timeline.Moments(o.steps, timeline.Arrange(o.steps))) {
-		var keepers []int
-		for _, i := range moment {
-			if o.p.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
-				keepers = append(keepers, i)
-			}
-		}
-		if !slices.ContainsFunc(moment, o.atFault) || len(keepers) == len(moment) {
-			continue
-		}
-		for _, choice := range []timeline.Choice{0, timeline.First, timeline.Last} {
-			if choice != timeline.Last || slices.ContainsFunc(keepers, o.atFault) {
-				o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
-			}
-		}
-	}
-}
-
-// atFault reports whether the best order has a fault at the step with an index.
-func (o *orderSearch) atFault(i int) bool {
-	return slices.ContainsFunc(o.faults, func(f fault) bool { return f.seq == o.steps[i].Seq })
 }
 
 // changesNothing reports whether a revision leaves all steps where they are, and as they are.

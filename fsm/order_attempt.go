@@ -1,0 +1,193 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/reorder"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// An attempt is a search from one saved state.
+type attempt struct {
+	// orderSearch has the best order, and plain the order by version and time.
+	*orderSearch
+	plain *orderSearch
+	busy  bool
+	// conclusive is set if no attempt can begin further back, and isLong if this one had the budget of a long search.
+	conclusive, isLong bool
+	// open has the open faults that the best order still has, and proved those of them for which all ways have ended.
+	open, proved []fault
+	// rivals is the first place of a step that may change places with the step of an open fault.
+	rivals uint64
+	// aged is set if further steps will hardly change one of those faults.
+	aged bool
+}
+
+// attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
+// state cannot be judged again.
+func (x *searcher) attempt(base *statev1.SavedState, budget int) *attempt {
+	o := x.newSearch(x.rec, x.p, x.draft, base)
+	if o == nil {
+		return nil
+	}
+	a := &attempt{orderSearch: o, plain: o, conclusive: base == x.bases[0], isLong: budget > 0}
+	if o.best.refused != nil {
+		return a
+	}
+	o.tryMoments()
+	if len(o.faults) == 0 && !x.p.hasRecentFault(o.best.rec.live) {
+		return a
+	}
+	q := x.inquire(x.p, o.best.rec.live, x.rec.live, x.prompt, min(base.Seq+1, x.place-min(x.place, maxNeighbours)))
+	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
+	if slices.ContainsFunc(a.open, a.canExcuse) {
+		work := a.searchOrders(q, max(budget, x.means.short*a.size()))
+		x.paid += max(work-freeWork*a.size(), 0)
+	}
+	a.rivals = x.draft.seq
+	for _, f := range a.open {
+		if i := q.index(f.seq); i >= 0 {
+			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].place)
+			a.aged = a.aged || !q.mayBeTouched(i)
+		}
+	}
+	return a
+}
+
+// size is the number of steps by which a short budget is counted.
+func (a *attempt) size() int { return len(a.events) + minSavedApart }
+
+// replayed returns the work of the replays of an attempt. It takes nil.
+func (a *attempt) replayed() int {
+	if a == nil {
+		return 0
+	}
+	return (a.replays + 1) * len(a.events)
+}
+
+// longBudget returns what an instance spends on a long search for the open faults, or 0.
+func (a *attempt) longBudget(afford means) int {
+	switch {
+	case len(a.open) == 0:
+		return 0
+	case a.aged:
+		return afford.aged
+	}
+	return afford.long
+}
+
+// accusesBeforeBase reports whether an open fault stands that the attempt cannot excuse.
+func (a *attempt) accusesBeforeBase() bool {
+	return slices.ContainsFunc(a.open, func(f fault) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
+}
+
+// canExcuse reports whether the step of a fault is among those that the attempt judges again.
+func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
+
+// isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
+// the saved state was chosen among many. So that state must be far from the fault, and must not follow an undecided one. The proof must
+// also end near the fault, since only a change there has it searched again.
+func (a *attempt) isLasting(q *inquiry, f fault, reached int) bool {
+	i := q.index(f.seq)
+	if !a.busy || i < 0 {
+		return true
+	}
+	nearBase := a.base != beforeAll && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
+	return !nearBase && !a.draft.hasUndecidedBefore(a.base) && (f.isOfDeadline() || reached <= i+maxProofReach)
+}
+
+// searchOrders makes the best order that package reorder finds the best one of the attempt, and returns the work.
+func (a *attempt) searchOrders(q *inquiry, budget int) (work int) {
+	plain, arranged := a.plain, a.arrangement(a.best)
+	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f fault) bool { return !f.isOfDeadline() && f.seq == 1 })
+	first := q.Len() - len(arranged)
+	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
+	for _, f := range faults {
+		step := len(arranged)
+		if !f.isOfDeadline() {
+			step = q.index(f.seq) - first
+		}
+		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
+	}
+	res := reorder.Run(problem, newProber(plain, &q.recent, faults))
+	if res.Order != nil {
+		a.orderSearch = plain.rearranged(arranged, res.Order)
+	}
+	for i, f := range faults {
+		switch v := res.Verdicts[i]; {
+		case v.Kind == reorder.Avoided:
+			a.open = slices.DeleteFunc(a.open, func(open fault) bool { return open == f })
+		case v.Kind == reorder.Proved && a.isLasting(q, f, first+v.Reached):
+			a.proved = append(a.proved, f)
+		}
+	}
+	return res.Work
+}
+
+// rearranged returns a search whose best order has the steps of an arrangement in another order.
+func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
+	next, list := *o, make([]int, len(order))
+	for place, i := range order {
+		list[place] = arranged[i]
+	}
+	next.steps = slices.Clone(o.steps)
+	for _, i := range timeline.Passed(list, arranged) {
+		next.steps[i].Choice |= timeline.Overtaken
+	}
+	next.best = next.replay(next.steps, list)
+	next.faults = next.faultsOf(next.best)
+	return &next
+}
+
+func (a *attempt) isUsable() bool { return a != nil && a.best.refused == nil }
+
+// or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
+func (a *attempt) or(further *attempt) *attempt {
+	if !further.isUsable() {
+		return a
+	}
+	gaveUpSooner := len(further.open) > len(a.open) && !subset(further.open, further.proved)
+	if gaveUpSooner && !a.accusesBeforeBase() {
+		return a
+	}
+	return further
+}
+
+// conclude returns the revision with the best order, for which an instance pays some work. What is still open is undecided, unless a
+// conclusive attempt has proved it.
+func (a *attempt) conclude(c prompt, work int) *revision {
+	for _, f := range a.open {
+		if a.conclusive && slices.Contains(a.proved, f) {
+			continue
+		}
+		for _, own := range a.faults {
+			if own.matches(f) && a.canExcuse(own) {
+				a.undecided = append(a.undecided, own)
+			}
+		}
+	}
+	reordered := a.orderSearch != a.plain
+	if len(a.undecided) > 0 {
+		a.best = a.replay(a.steps, a.arrangement(a.best))
+	}
+	if a.overrulesEarlierVersion() {
+		return nil
+	}
+	if reordered {
+		a.nameAvoided(a.plain, a.busy)
+	}
+	if c.ofTimer && !slices.Equal(a.old.events, a.best.events) {
+		work += turnWork
+	}
+	left := a.draft.savingsAfter(work, a.judge.entry.now)
+	left.inPause = left.inPause || len(a.undecided) > 0 && c.isOfStep()
+	a.best.rec.live.savings = left
+	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
+	return &a.revision
+}
+
+// hadUndecided reports whether a step that is judged again had an undecided fault.
+func (a *attempt) hadUndecided() bool {
+	return slices.ContainsFunc(a.events, func(e event) bool { return len(a.draft.history.at(e.seq).rare.GetUndecided()) > 0 })
+}

@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file decides which deadlines an instance has missed in another order. Only the timers know how far time has come.
+
+// expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
+func (o *orderSearch) expireAsBefore(r *replay) {
+	if len(o.missed) == 0 {
+		return
+	}
+	hasPassed := o.hasPassed
+	if o.judge.entry.level < feature.Search {
+		hasPassed = o.hasPassedAsReleased
+	}
+	o.judge.expireLike(r, o.p, hasPassed)
+}
+
+// missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
+func (o *orderSearch) missedDeadlines() (list []fault) {
+	for _, f := range o.old.findings {
+		if f.isOfDeadline() && o.old.net(f.fault, false) > 0 {
+			list = append(list, f.fault)
+		}
+	}
+	for _, e := range o.old.events {
+		for _, u := range o.rec.live.history.at(e.seq).rare.GetUndecided() {
+			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
+				list = append(list, f)
+			}
+		}
+	}
+	return list
+}
+
+// hasPassed reports whether a deadline is a missed one, although another step may have opened it in this order. Otherwise each order
+// would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
+func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	own := faultOf(f)
+	if o.old.net(own, false) > 0 {
+		return true
+	}
+	runs := func(other *statev1.RuleDeadline) bool {
+		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
+	}
+	isOver := d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
+	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
+	return isOver && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
+}
+
+// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
+// Otherwise each report would make the other order look better, without an end.
+func (o *orderSearch) faultsOf(r *replay) []fault {
+	list, s, in := r.faults(o.p, o.judge.entry.level), o.judge, r.rec.live
+	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
+		return list
+	}
+	if len(in.rules.GetDeadlines()) > 0 {
+		o.p.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+			if d.Due < s.entry.now {
+				list = append(list, faultOf(f))
+			}
+			return false
+		})
+	}
+	s.beginIdle(o.p, in)
+	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
+		list = append(list, idling(in.latest()))
+	}
+	return list
+}
+
+// reportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
+func (in *instance) reportedOverdue() bool {
+	return in.timedOut != 0 && in.timedOut == in.latest() || anyOverdue(in.rules)
+}
