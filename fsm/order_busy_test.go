@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
@@ -31,17 +32,23 @@ func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.S
 	all := steps(w.now)
 	w.apply(w.entries(all))
 	w.now = w.now.Add(time.Minute)
-	due, _ := w.shard.Due(w.now, 10)
-	for _, d := range due {
-		w.do(d.Command())
-	}
-	if again, _ := w.shard.Due(w.now, 10); len(again) > 0 {
-		t.Errorf("%v is still due", again)
-	}
+	w.fireTimers()
 	if got := w.outcome(); got.Stored != uint64(len(all)+1) || got.LacksStep {
 		t.Errorf("of %d steps, the wallet has %+v", len(all), got)
 	}
 	return w
+}
+
+// fireTimers acts on all that is due. One deadline may change the order of the steps, and so bring up another.
+func (w *busyWallet) fireTimers() {
+	for range maxSavings / turnWork * 2 {
+		due, _ := w.shard.Due(w.now, 1)
+		if len(due) == 0 {
+			return
+		}
+		w.do(due[0].Command())
+	}
+	w.Error("the timers do not come to rest")
 }
 
 func (w *busyWallet) reasons() (list []string) {
@@ -166,5 +173,33 @@ func TestASearchThatGivesUpAccusesNobody(t *testing.T) {
 				t.Errorf("got %+v with the possible deviations %q, want accused=%t and %q", got, w.reasons(), tt.accused, tt.reasons)
 			}
 		})
+	}
+}
+
+// In another order, another step has taken the lock, or the lock is free and a step is forbidden. No order is correct.
+func TestALockThatIsNeverReleasedIsNotFine(t *testing.T) {
+	const lock = `name: wallet
+model: specification
+transitions: [[new, open, free], [free, lock, held], [held, unlock, free]]
+timeouts: {held: 3s}
+`
+	for n := range seed.Range(long.Pick(4, 40)) {
+		random := rand.New(rand.NewPCG(n, 0))
+		w := playTraffic(t, lock, func(began time.Time) []busy.Step {
+			steps := busy.Traffic{Steps: 41, PerSecond: 100, Writers: 8}.Draw(n, began)
+			slices.SortFunc(steps, func(a, b busy.Step) int { return a.At.Compare(b.At) })
+			for i := range steps[1:] {
+				st := &steps[1+i]
+				st.Action = [...]string{"lock", "unlock"}[i%2]
+				st.At = st.At.Add(time.Duration(random.Int64N(int64(20 * time.Millisecond))))
+				st.Arrives = st.At
+			}
+			slices.SortStableFunc(steps, func(a, b busy.Step) int { return a.Arrives.Compare(b.Arrives) })
+			return steps
+		})
+		v, _ := w.shard.Instance(w.key)
+		if !v.Overdue() && v.Conformance != conformance.Forbidden && !slices.Contains(w.reasons(), possible.SearchLimit) {
+			t.Errorf("seed %d: the lock is %s, with the possible deviations %q", n, v.State, w.reasons())
+		}
 	}
 }
