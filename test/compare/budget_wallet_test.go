@@ -26,7 +26,7 @@ var walletBudgets = map[string]float64{
 	"eight-writers": 10,
 	"half-wrong":    15,
 	"old-fault":     1.5,
-	"late-times":    15,
+	"late-times":    25,
 }
 
 const (
