@@ -21,13 +21,13 @@ func (i *identifier) atLevel8() (*identifier, error) {
 	head := proto.CloneOf(i.head)
 	for _, d := range head.Rules.Deadlines {
 		later, err := proto.MarshalOptions{Deterministic: true}.Marshal(&statev1.RuleDeadline{
-			Happened: d.Happened, Earlier: d.Earlier, CountsFrom: d.CountsFrom, InGap: d.InGap, Repeats: d.Repeats,
+			Happened: d.Happened, Earlier: d.Earlier, CountsFrom: d.CountsFrom, InGap: d.InGap, Repeats: d.Repeats, Unordered: d.Unordered,
 		})
 		if err != nil {
 			return nil, err
 		}
 		d.Happened, d.Earlier = 0, nil
-		d.CountsFrom, d.InGap, d.Repeats = 0, false, false
+		d.CountsFrom, d.InGap, d.Repeats, d.Unordered = 0, false, false, false
 		d.ProtoReflect().SetUnknown(later)
 	}
 	records := slices.Clone(i.records)
