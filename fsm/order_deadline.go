@@ -45,7 +45,8 @@ func (x excuser) noteRaces() {
 // leavesRaceUndecided is leavesDeadlineUndecided for a deadline that remembers a race, and that no search can decide any more.
 func (x excuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.in, faultOf(f)
-	if f.Withdrawn || !slices.Contains(res.Unordered, f) || in.seq-f.Seq < maxNeighbours {
+	inReach := in.seq-f.Seq < maxRivals && in.history.has(f.Seq-1) // a search also needs the steps before it
+	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
 		return false
 	}
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
