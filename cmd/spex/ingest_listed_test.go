@@ -81,7 +81,7 @@ func TestUncheckedRecordsCountOnce(t *testing.T) {
 		},
 		"disordered": func(s session) {
 			credit := func(year string) []string { return []string{strings.Replace(billLine("a", "credit"), "2020", year, 1)} }
-			lines := slices.Concat([]string{a}, slices.Repeat(credit("2022"), 300), credit("2021"))
+			lines := slices.Concat([]string{a}, slices.Repeat(credit("2022"), 600), credit("2021"))
 			s.ingestLines(lines...)
 			s.fixLosses(1)
 			s.ingestLines(lines...)
