@@ -94,7 +94,8 @@ func (a *attempt) isLasting(q *inquiry, f fault, reached int) bool {
 		return true
 	}
 	nearBase := a.base != beforeAll && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
-	return !nearBase && !a.draft.hasUndecidedBefore(a.base) && (f.isOfDeadline() || reached <= i+maxProofReach)
+	endsNear := f.isOfDeadline() || reached <= i+maxProofReach && !q.mayGoOn(i, reached)
+	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
 // searchOrders makes the best order that package reorder finds the best one of the attempt, and returns the work.

@@ -60,7 +60,7 @@ func (w *busyWallet) reasons() (list []string) {
 }
 
 // misjudged compares the accused steps with the wrong ones. For a lost update, the step that it overwrites may be blamed, or one that
-// is close to either.
+// is close to either. So may the step after such a one.
 func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 	const closely = 100 * time.Millisecond
 	var accused []time.Time
@@ -76,14 +76,18 @@ func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 		if !st.Wrong {
 			continue
 		}
-		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= closely && at.Sub(st.At) <= closely }
+		until := steps[len(steps)-1].At
+		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(st.At) > closely }); next >= 0 {
+			until = steps[next].At
+		}
+		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= closely && !at.After(until) }
 		if !slices.ContainsFunc(accused, isNear) {
 			list = append(list, fmt.Sprint("no deviation at ", st.At))
 		}
 		unexplained = slices.DeleteFunc(unexplained, isNear)
 	}
 	for _, at := range unexplained {
-		list = append(list, fmt.Sprint("a false accusation at ", at))
+		list = append(list, fmt.Sprint("a false accusation at ", at, ", of ", accused))
 	}
 	return list
 }

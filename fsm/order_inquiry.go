@@ -145,6 +145,15 @@ func (q *inquiry) mayBeTouched(i int) bool {
 	return false
 }
 
+// mayGoOn reports whether the next step in order could continue a way that a proof about the step i has followed up to another step,
+// although it would not touch the step i.
+func (q *inquiry) mayGoOn(i, reached int) bool {
+	last := q.Len() - 1
+	reached = min(reached, last)
+	isBeyond := reached > i && !q.mayChangePlaces(i, reached)
+	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].step, q.close)
+}
+
 // mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
 func (q *inquiry) mayHaveMissed(f fault, i int) bool {
 	if q.ofPause {
