@@ -232,6 +232,16 @@ const (
 	Overlap = 12
 	// AfterAllInReach: a step that was missing takes its place also if it pushes the oldest saved state out of reach.
 	AfterAllInReach = 12
+	// Bounds: rules go on counting after unseen steps of any kind, and judge by what those steps leave known.
+	Bounds = 12
+	// OneStep: a mark for one step excuses no more than one step could, and merged marks withdraw nothing.
+	OneStep = 12
+	// AllHoles: a cause that never comes, and a step that is refused before its beginning, mark their instance.
+	AllHoles = 12
+	// Recovery: a shard that is recovered without its majority counts as restored, and a restore can mark single shards.
+	Recovery = 12
+	// RolloutEnd: a step from during a rollout may arrive after its end, and only a doubt about the state holds an instance back.
+	RolloutEnd = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -18,6 +18,7 @@ const (
 	TooLate = "too_late"
 	Lost    = "lost"
 	Restore = "restore"
+	Skipped = "skipped"
 )
 
 const (
@@ -34,6 +35,8 @@ func Why(reason string) string {
 		return "was refused"
 	case Dropped:
 		return "was dropped by its client"
+	case Skipped:
+		return "was in a record that ingest has skipped"
 	case TooLate:
 		return "came too late to take its place"
 	case Restore:

@@ -50,6 +50,8 @@ func InWords(spec string, d *Deviation) *Deviation {
 	switch d.Reason {
 	case lack.TooLate:
 		d.Remedy = "To decide it for further instances, send steps sooner, each with an event time, for 'model: specification'."
+	case lack.Skipped:
+		d.Remedy = "To decide it, correct the mapping or the record, and read the source again."
 	case lack.Restore:
 		d.Remedy = "To decide it, compare the history with your own records."
 	default:

@@ -1,0 +1,60 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// This file marks what a restore has lost.
+
+// unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
+const unknownAfterRestore = int64(7 * 24 * time.Hour)
+
+// lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
+func (m marker) lostBeginning(rec *record, st heldStep) bool {
+	if !m.active() || rec != nil && rec.incarnation != 0 {
+		return false
+	}
+	r := m.restore
+	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.state.GetStepsLost()
+	if lossy && r.ended <= st.at && st.at < r.ended+unknownAfterRestore {
+		return true
+	}
+	return rec != nil && slices.ContainsFunc(rec.unborn, func(one *statev1.MissingStep) bool {
+		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).has)
+		return shared && slices.Contains(one.Actions, spec.Initialisation)
+	})
+}
+
+// markRestored marks an instance of a backup that was under way. A source reads again what a restore has lost, or reports a gap.
+func (m marker) markRestored(rec *record) {
+	in := rec.live
+	if in == nil || !m.active() || !m.restore.state.GetStepsLost() {
+		return
+	}
+	p := m.spec(in.spec)
+	if p == nil || in.history.len() == 0 || in.rules.GetEventClock() || !rec.sharedWithService() {
+		return
+	}
+	_, expects := rules.Next(in.rules)
+	over := p.isFinal(in.state) || m.endingOf(p, in.state) == finished
+	if over && !expects && !p.ruleSet.Remembers(p.table().Staying(in.state)) {
+		return
+	}
+	last := in.history.at(in.latest())
+	from := last.when(0, 0).NotAfter
+	for _, d := range in.rules.GetDeadlines() { // what was reported before the backup stands
+		if d.Overdue {
+			from = max(from, d.Due+1)
+		}
+	}
+	if last.idled() {
+		from = max(from, p.idleDueAfter(last)+1)
+	}
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
+}
