@@ -55,6 +55,7 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		},
 	} {
 		l, s := newOrders(t, typesv1.ModelMode_MODEL_MODE_LEARNING)
+		s.retention.tombstones = MinTombstones
 		var cmds []*statev1.Command
 		for i := range steps {
 			cmds = append(cmds, stepCommand(Key{"default", fmt.Sprint("unknown-", i)}, "pay", "paid", &statev1.Step{}))
@@ -65,7 +66,7 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		for e := range s.ledger.All() {
 			entries, awaited, counted = entries+1, awaited+len(e.Awaited), counted+int(e.Count)
 		}
-		if counted != steps || s.records.len() > 0 {
+		if counted != steps || s.records.len() > MinTombstones/2 {
 			t.Errorf("%s: %d of %d steps are counted, and the shard has %d records", name, counted, steps, s.records.len())
 		}
 		if entries > 5*ledger.MaxNamed+1 || awaited > ledger.MaxAwaited {

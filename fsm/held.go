@@ -399,6 +399,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	case live && o.GetSpec() != "" && o.GetSpec() != rec.spec.Name:
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
+		marker{s}.markCauses(rec, st, c.missing)
 		take := s.takeStep
 		if o != nil {
 			take = s.observe

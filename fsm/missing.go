@@ -58,14 +58,23 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" {
 		return
 	}
+	exists := func() bool { return m.record(KeyOf(c.GetKey())).instance() != nil }
 	switch why {
 	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
 		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
+	case typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
+		if exists() { // the step was meant for an earlier instance
+			return
+		}
 	default:
 		return
 	}
 	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
-	if m.record(KeyOf(c.GetKey())).instance() != nil && (another || !m.hasCome(c)) {
+	mayBegin := m.level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	if !exists() && !mayBegin {
+		return
+	}
+	if another || !m.hasCome(c) {
 		m.mark(c, lack.Refused, m.now)
 	}
 }
@@ -89,11 +98,32 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	}
 	p := m.spec(in.spec)
 	missing := p.missingStep(in, c, reason, arrived, m.closeness(p, in))
-	if in.missing.Find(missing) >= 0 {
-		return
+	if marks, isNew := m.withStep(in.missing, missing, c.GetRequestId()); isNew {
+		m.excuseBy(rec, p, marks)
 	}
+}
+
+// withStep returns some marks with that of one more step as the last, unless they have the step. id is that of its request.
+func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, id string) (_ lack.Steps, isNew bool) {
+	i := marks.Find(missing)
+	if m.level < feature.OneStep {
+		return marks.With(missing), i < 0
+	}
+	missing.Steps = 1
+	if i < 0 {
+		return marks.With(missing), !awaitsCause(marks, id)
+	}
+	return marks.Counting(i, missing), lack.OnlySameTime(marks[i], missing) // a retry under a new id, or another step
+}
+
+// excuseBy gives an instance other marks, and withdraws what the last of them could explain.
+func (m marker) excuseBy(rec *record, p *specState, marks lack.Steps) {
+	in, missing := rec.live, marks[len(marks)-1]
 	draft := *in
-	draft.missing = in.missing.With(missing)
+	draft.missing = marks
+	if m.level < feature.OneStep {
+		draft.missing = marks.BoundedAsReleased()
+	}
 	x := excuser{&m.judge, p, rec.key, in}
 	first := x.firstAfter(missing)
 	var v *revision
@@ -104,13 +134,35 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	in.missing = draft.missing
 	switch {
 	case v != nil && v.refused == nil:
-		v.missing = reason
+		v.missing = missing.Reason
 		m.adopt(rec, v)
 	case first <= in.seq:
 		x.withdrawSteps(rec, missing)
 	}
 	x.withdrawDeadlines(rec)
+	m.bound(p, in)
 	m.put(rec)
+}
+
+// bound merges two marks of an instance, if it has one too many.
+func (m marker) bound(p *specState, in *instance) {
+	if m.level < feature.OneStep {
+		in.missing = in.missing.BoundedAsReleased()
+		return
+	}
+	in.missing = in.missing.Bounded(func() []int64 { return p.timesOfFindings(in) })
+}
+
+// timesOfFindings returns when the kept steps have happened against which something is held, sorted.
+func (p *specState) timesOfFindings(in *instance) (times []int64) {
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		st := in.history.at(seq)
+		if p.forbids(st) || st.timedOut || slices.ContainsFunc(st.findings.List(), isStanding) {
+			times = append(times, st.when(seq, 0).NotAfter)
+		}
+	}
+	slices.Sort(times)
+	return times
 }
 
 // markIdentifier keeps a mark for an instance that has yet to begin. rec may be nil.
@@ -124,8 +176,13 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := newMissingStep(c, reason, arrived)
-	if rec.incarnation|c.GetIncarnation() != 0 || len(rec.unborn) == lack.MaxSteps || rec.unborn.Find(missing) >= 0 {
+	full := len(rec.unborn) == lack.MaxSteps && m.level < feature.OneStep
+	if rec.incarnation|c.GetIncarnation() != 0 || full {
 		return
+	}
+	if m.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
+		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), arrived)
+		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
 	for _, name := range scopeOf(c) {
 		if scope(c.GetSpecs()).has(name) {
@@ -135,8 +192,10 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 	if len(missing.Specs) < len(scopeOf(c)) {
 		return
 	}
-	rec.unborn, rec.deletedAt = rec.unborn.With(missing), m.now
-	m.put(rec)
+	if marks, isNew := m.withStep(rec.unborn, missing, c.GetRequestId()); isNew {
+		rec.unborn, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.now
+		m.put(rec)
+	}
 }
 
 // marks returns where a record keeps its marks.
@@ -271,6 +330,9 @@ type MissingStep struct {
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
 		one := MissingStep{Reason: m.Reason, EventTime: eventTime(m.EventTime)}
+		if m.Reason == lack.Cause { // the time is that of the step which has named it
+			one.EventTime = time.Time{}
+		}
 		if len(m.Actions) == 1 {
 			one.Action = m.Actions[0]
 		}

@@ -89,32 +89,6 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 	return x.in.seq + 1
 }
 
-// lacks returns what the rules lack at a step of the history. A mark that names the action comes first.
-func (x excuser) lacks(seq uint64) *rules.Lacks {
-	missing, mayHave := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
-	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
-		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
-			if len(m.Actions) > 0 {
-				return m
-			}
-			unnamed = m
-		}
-		return unnamed
-	}
-	withAction := func(action string) (unnamed *statev1.MissingStep) {
-		for _, m := range slices.Backward(missing) {
-			if slices.Contains(m.Actions, action) {
-				return m
-			}
-			if len(m.Actions) == 0 && slices.Contains(mayHave, action) {
-				unnamed = m
-			}
-		}
-		return unnamed
-	}
-	return &rules.Lacks{Action: withAction, Since: since}
-}
-
 // cross follows the instance through the steps that may be missing since a time, and through the step seq.
 func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
 	t, table := *st.t, x.p.table()
@@ -206,16 +180,11 @@ func (x excuser) keepUnchecked(f *typesv1.Finding) {
 	in.keep(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
 }
 
-// nameRule names the rule of an unchecked finding as possibly broken, if it is in a set of rules.Result.PossiblyBroken.
-func (x excuser) nameRule(f *typesv1.Finding, possiblyBroken uint64) {
-	if possiblyBroken&(1<<x.p.ruleSet.Index(f.Rule)) == 0 {
-		return
+// nameRule names the rule of an unchecked finding as possibly broken, if it is under suspicion.
+func (x excuser) nameRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
+	if i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule }); i >= 0 {
+		x.name(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, suspicions[i].Reason, false)
 	}
-	reason := x.in.missing.Reason()
-	if f.Reason == rules.MissingStep {
-		reason = f.Text
-	}
-	x.name(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, reason, false)
 }
 
 // editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
@@ -228,6 +197,7 @@ func (in *instance) editPossible() *statev1.Possibilities {
 func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 	return &statev1.Possibilities{
 		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
+		Ways: p.GetWays(),
 	}
 }
 
@@ -240,7 +210,7 @@ func (x excuser) mayHaveMet(f *typesv1.Finding) bool {
 	if f.Kind == rules.Timeout {
 		return x.mayHaveLeft(f.Seq, f.Key[0], due)
 	}
-	if x.in.history.has(f.Seq) && x.p.ruleSet.Explained(f, x.lacks(f.Seq)) { // it may not have been opened
+	if x.in.history.has(f.Seq) && x.explains(x.p, f, f.Seq, nil) { // it may not have been opened
 		return true
 	}
 	missing := x.in.missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))

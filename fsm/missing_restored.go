@@ -57,4 +57,5 @@ func (m marker) markRestored(rec *record) {
 		from = max(from, p.idleDueAfter(last)+1)
 	}
 	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
+	m.bound(p, in)
 }

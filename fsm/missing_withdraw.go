@@ -18,6 +18,7 @@ import (
 )
 
 // A mark can come after the findings that its step could explain. Where no replay reaches them, this file withdraws them in place.
+// A merged mark seems to explain more than its parts did, so it withdraws nothing without the help of a new mark.
 
 // maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
 const maxForgotten = 10_000
@@ -32,18 +33,20 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 	in, h, w := x.in, &x.in.history, x.withdrawal(rec)
 	in.bar()
 	in.possible = lack.Crossing{}.After(in.possible, "")
-	since := m.From
+	since, reached := m.From, false
 	for _, seq := range h.upTo(in.latest(), h.len()) {
 		if seq > 1 {
 			c := x.atTheTimeOf(w.versions, seq).cross(seq, h.at(seq), since)
-			if !x.accuses(seq) {
+			adjoins := m.Until >= since && slices.Contains(x.before(seq, h.at(seq)), m)
+			reached = adjoins || reached && len(in.possible.GetStates()) > 0
+			if !x.accuses(seq) || !reached && in.missing.AnyMerged() {
 				c.To = nil
 			}
 			if c.Explains() {
 				x.withdrawStep(w, seq)
 			}
 			x.pass(seq, *h.at(seq).t, c)
-			x.withdrawBroken(w, seq)
+			x.withdrawBroken(w, seq, m)
 		}
 		since = x.since(seq)
 	}
@@ -97,11 +100,11 @@ func (x excuser) withdrawStep(w *withdrawal, seq uint64) {
 	}
 }
 
-// withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that.
-func (x excuser) withdrawBroken(w *withdrawal, seq uint64) {
+// withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that. m is the new mark.
+func (x excuser) withdrawBroken(w *withdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.in.history
 	for _, f := range h.at(seq).findings.List() {
-		if f.Kind != rules.Broken || !w.versionOf(f).ruleSet.Explained(f, x.lacks(seq)) {
+		if f.Kind != rules.Broken || !x.explains(w.versionOf(f), f, seq, m) {
 			continue
 		}
 		w.takeBackFinding(f, false)
@@ -144,7 +147,7 @@ func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 	}
 	for _, rule := range x.p.ruleSet.Names(in.rules.GetBroken()) {
 		f := &typesv1.Finding{Kind: rules.Broken, Rule: rule}
-		if x.stands(rules.Broken, rule) || !x.p.ruleSet.Explained(f, x.lacks(h.first)) {
+		if x.stands(rules.Broken, rule) || !x.explains(x.p, f, h.first, m) {
 			continue
 		}
 		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
@@ -156,7 +159,7 @@ func (x excuser) withdrawForgotten(w *withdrawal, m *statev1.MissingStep) {
 	if versions == nil {
 		versions = eras{{spec: x.p, last: math.MaxUint64}}
 	}
-	for _, t := range x.explainedTransitions(versions) {
+	for _, t := range x.unmerged().explainedTransitions(versions) {
 		all := charges(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
 		for _, c := range all {
 			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
@@ -235,9 +238,10 @@ func (x excuser) recount() {
 // withdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
 func (x excuser) withdrawDeadlines(rec *record) {
 	in, h, w := x.in, &x.in.history, x.withdrawal(rec)
+	exact := x.unmerged()
 	withdraw := func(findings []*typesv1.Finding) {
 		for _, f := range findings {
-			if x.mayHaveMet(f) {
+			if exact.mayHaveMet(f) {
 				in.keep(w.takeBackFinding(f, false))
 				x.excusesDeadline(f)
 			}
@@ -245,7 +249,7 @@ func (x excuser) withdrawDeadlines(rec *record) {
 	}
 	for seq := h.first; h.has(seq); seq++ {
 		st := h.at(seq)
-		if st.idled() && x.excusesIdling(seq, x.p.idleDueAfter(st)) {
+		if st.idled() && exact.mayHaveLeft(seq, st.t.To, x.p.idleDueAfter(st)) && x.excusesIdling(seq, x.p.idleDueAfter(st)) {
 			in.keep(w.takeBackTimeout(x.p, seq))
 			in.timedOut = flagIf(in.timedOut != seq, in.timedOut)
 		}
@@ -255,4 +259,13 @@ func (x excuser) withdrawDeadlines(rec *record) {
 	if len(w.withdrawn) > 0 {
 		in.saved = slices.DeleteFunc(slices.Clone(in.saved), func(old *statev1.SavedState) bool { return anyOverdue(old.Rules) })
 	}
+}
+
+// unmerged returns an excuser for questions, whose instance has no merged mark.
+func (x excuser) unmerged() excuser {
+	if x.in.missing.AnyMerged() {
+		x.in = new(*x.in)
+		x.in.missing = x.in.missing.Where(func(m *statev1.MissingStep) bool { return !m.Merged })
+	}
+	return x
 }

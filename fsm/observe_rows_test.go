@@ -45,6 +45,8 @@ func askRows(a args, m *Shard) {
 			}
 			if why, dropped := e.Outcome(); dropped {
 				a.s.printf("%d dropped as %s", e.Count, why)
+			} else if d := e.Recent[0].GetPossible(); d != nil {
+				a.s.printf("%d times possible: rule %s, for %s", e.Count, d.Rule, d.Reason)
 			} else {
 				a.s.printf("%d times %s, lately: %s", e.Count, lowerName(e.Kind, "REPORT_KIND_"), m.Finding(e.Recent[0]).GetExplanation())
 			}

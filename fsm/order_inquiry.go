@@ -180,7 +180,8 @@ func (q *inquiry) inAnyOrder(f fault, i int) bool {
 	}
 	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())
-	if byValues && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
+	lacksTotals := len(q.in.missing) > 0 && q.p.ruleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
+	if byValues && !lacksTotals && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
 	clashes := q.clashesWith(f, i)

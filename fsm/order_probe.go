@@ -180,6 +180,12 @@ func (j *prober) fingerprint() uint64 {
 	for _, name := range slices.Concat(in.possible.GetStates(), in.possible.GetActions()) {
 		add(xxhash.Sum64String(name))
 	}
+	for _, way := range in.possible.GetWays() {
+		add(xxhash.Sum64String(way.State))
+		for _, mark := range way.Spent {
+			add(uint64(mark))
+		}
+	}
 	readsLastStep := j.p.rules.timeout != 0 || len(in.missing) > 0 || in.history.has(in.latest()) && in.history.at(in.latest()).database != 0
 	if readsLastStep {
 		add(in.latest())

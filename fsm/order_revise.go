@@ -86,6 +86,12 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 	if mayDiffer && (!o.reproduces() || o.losesAName()) {
 		return nil
 	}
+	if was.missing.AnyMerged() && o.losesAFinding() {
+		return nil
+	}
+	if s.entry.level >= feature.Bounds && was.hasHoles() {
+		o.followHistory()
+	}
 	o.missed = o.missedDeadlines()
 	o.events = draft.eventsAfter(base, s.entry.level)
 	slices.SortFunc(o.events, func(a, b event) int { return draft.compareArrivals(a.seq, b.seq) })

@@ -79,6 +79,7 @@ func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request
 	st.Seq, st.From, st.Action, st.To, st.Data, st.Meta = in.seq+1, t.From, t.Action, t.To, req.data, in.meta
 	st.ID = in.id
 	st.HeedsLeftOut = s.entry.level >= feature.LeftOut
+	excuser{judge: s, p: p, in: in}.tellOfHoles(&st)
 	found := p.ruleSet.Check(rules.Clone(in.rules), &st).Findings
 	return !slices.ContainsFunc(found, func(f *typesv1.Finding) bool { return f.Kind == rules.Broken })
 }

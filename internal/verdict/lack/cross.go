@@ -5,7 +5,6 @@ import (
 
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // Graph has the transitions that a correct instance can take.
@@ -30,8 +29,9 @@ type Crossing struct {
 	// states to which the step may have led.
 	From string
 	To   []string
-	// states and actions are those of the Possibilities after the step, with the state of the instance.
-	states, actions []string
+	// ways and actions are those of the Possibilities after the step, with the state of the instance.
+	ways    ways
+	actions []string
 }
 
 // Explains reports whether only missing steps make the step correct.
@@ -39,68 +39,63 @@ func (c Crossing) Explains() bool { return len(c.To) > 0 }
 
 // After returns the possibilities after a step that has led to a state, or nil if there are none. old is those before.
 func (c Crossing) After(old *statev1.Possibilities, state string) *statev1.Possibilities {
-	others := slices.DeleteFunc(union(c.states), func(s string) bool { return s == state })
+	others := slices.DeleteFunc(union(c.ways.states), func(s string) bool { return s == state })
 	next := &statev1.Possibilities{
-		States: others, Actions: union(old.GetActions(), c.actions),
+		States: others, Actions: union(old.GetActions(), c.actions), Ways: c.ways.stored(),
 		Excused: old.GetExcused(), Unplaced: old.GetUnplaced(), Deviations: old.GetDeviations(), Resynced: old.GetResynced(),
 	}
 	flagged := next.Excused || next.Unplaced || next.Resynced
-	if len(next.States)+len(next.Actions)+len(next.Deviations) == 0 && !flagged {
+	if len(next.States)+len(next.Actions)+len(next.Ways)+len(next.Deviations) == 0 && !flagged {
 		return nil
 	}
 	return next
 }
 
 // Cross follows an instance through the missing steps right before a stored step, and then through that step. The missing steps may
-// have come in any order, and each any number of times.
+// have come in any order.
 func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing) {
-	reached := all.reach(g, slices.Concat(st.From, old.GetStates()))
+	if len(all)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps after an old mark
+		c.ways.states = st.Leads(st.From[0])
+		if len(c.ways.states) == 0 && !st.Moves {
+			c.ways.states = st.From
+		}
+		return c
+	}
+	p := all.purse()
+	reached := p.resume(slices.Concat(st.From, old.GetStates()), old.GetWays())
+	p.extend(g, &reached)
 	var allowing []string
-	for _, state := range reached {
-		to := st.Leads(state)
-		if len(to) > 0 {
+	for _, state := range reached.states {
+		targets := st.Leads(state)
+		if len(targets) > 0 {
 			allowing = append(allowing, state)
-			c.states = append(c.states, to...)
+		}
+		for _, to := range targets {
+			for _, spent := range reached.to[state] {
+				c.ways.add(to, spent)
+			}
 		}
 	}
 	switch {
 	case len(allowing) == 0 && st.Moves:
-		allowing = reached
+		allowing = reached.states
 	case len(allowing) == 0:
-		allowing, c.states = reached, reached
+		allowing, c.ways = reached.states, reached
 	case !slices.Contains(st.From, allowing[0]):
-		c.From, c.To = allowing[0], c.states
+		c.From, c.To = allowing[0], c.ways.states
 	}
 	if all.Unnamed() {
-		c.actions = actionsTowards(g, allowing, reached)
+		c.actions = p.actionsTowards(g, allowing, reached)
 	}
 	return c
 }
 
-// reach returns some states, and those to which the missing steps may lead from there, the nearest first.
-func (all Steps) reach(g Graph, states []string) []string {
-	if len(all) == 0 {
-		return states
-	}
-	seen := setOf(states)
-	for i := 0; i < len(states); i++ {
-		for _, t := range g.OutOf(states[i]) {
-			mayBeMissing := t.Action == spec.Internal || all.Unnamed() || all.Name(t.Action)
-			if mayBeMissing && !seen[t.To] {
-				seen[t.To] = true
-				states = append(states, t.To)
-			}
-		}
-	}
-	return states
-}
-
-// actionsTowards returns the actions on the ways to some goals that stay within some states.
-func actionsTowards(g Graph, goals, within []string) (actions []string) {
-	inside, seen := setOf(within), setOf(goals)
+// actionsTowards returns the actions by which the ways that were reached may lead to some goals.
+func (p purse) actionsTowards(g Graph, goals []string, reached ways) (actions []string) {
+	seen := setOf(goals)
 	for queue := slices.Clone(goals); len(queue) > 0; queue = queue[1:] {
 		for _, t := range g.Into(queue[0]) {
-			if !inside[t.From] {
+			if !p.affords(reached.to[t.From], t.Action) {
 				continue
 			}
 			actions = append(actions, t.Action)

@@ -11,65 +11,41 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Why a step is missing. The values are stored, and users see them.
 const (
-	Refused = "refused"
-	Dropped = "dropped"
-	TooLate = "too_late"
-	Lost    = "lost"
-	Restore = "restore"
-	Skipped = "skipped"
-)
-
-const (
-	// MaxSteps bounds the marks of an instance. The last mark then stands for all further steps, and no step ends it.
+	// MaxSteps bounds the marks of an instance. Beyond it, marks are merged, and no step ends those.
 	MaxSteps = 32
 	// maxActions bounds the actions of a mark. Beyond it, the mark stands for any action.
 	maxActions = 16
 )
 
-// Why says for a reason what became of the step, as the end of the sentence "a step ...".
-func Why(reason string) string {
-	switch reason {
-	case Refused:
-		return "was refused"
-	case Dropped:
-		return "was dropped by its client"
-	case Skipped:
-		return "was in a record that ingest has skipped"
-	case TooLate:
-		return "came too late to take its place"
-	case Restore:
-		return "may have been lost in a restore"
-	}
-	return "was lost"
-}
-
 // Steps has the marks of an instance, the oldest first. A value is replaced, never changed.
 type Steps []*statev1.MissingStep
 
-// With returns the marks with one more.
+// With returns the marks with one more. They may be too many then: see Bounded.
 func (all Steps) With(m *statev1.MissingStep) Steps {
 	if len(m.Actions) > maxActions {
 		m.Actions = nil
 	}
-	if len(all) < MaxSteps {
-		return append(slices.Clip(all), m)
+	return append(slices.Clip(all), m)
+}
+
+// Counting returns the marks with a copy in place of one, which also stands for the step of another mark.
+func (all Steps) Counting(i int, m *statev1.MissingStep) Steps {
+	both := proto.CloneOf(all[i])
+	widen(both, m)
+	both.Steps = Steps{all[i], m}.Most()
+	return all.Without(i).With(both)
+}
+
+// Most returns the most steps that the marks stand for, or 0 for any number.
+func (all Steps) Most() (n uint32) {
+	for _, m := range all {
+		if m.Steps == 0 || n+m.Steps < n {
+			return 0
+		}
+		n += m.Steps
 	}
-	all = all.Anonymous(MaxSteps - 1)
-	last := all[MaxSteps-1]
-	named := len(last.Actions) > 0 && len(m.Actions) > 0
-	last.Actions = union(last.Actions, m.Actions)
-	if !named || len(last.Actions) > maxActions {
-		last.Actions = nil
-	}
-	last.From, last.Until = min(last.From, m.From), max(last.Until, m.Until)
-	last.Version = nil
-	last.MayLower = last.MayLower || m.MayLower
-	if last.EventTime == 0 {
-		last.EventTime = m.EventTime
-	}
-	return all
+	return n
 }
 
 // Without returns the marks but one.
@@ -92,8 +68,8 @@ func (all Steps) Find(like *statev1.MissingStep) int {
 	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
 		otherProcess := m.Process != 0 && like.Process != 0 && m.Process != like.Process
 		otherVersion := m.Version != nil && like.Version != nil && *m.Version != *like.Version
-		bothDropped := m.Reason == Dropped && like.Reason == Dropped && m.Request != like.Request // a client names each step once
-		distinct := otherProcess || otherVersion || bothDropped
+		namedOnce := m.Reason == like.Reason && (m.Reason == Dropped || m.Reason == Skipped) // by a client, or by ingest
+		distinct := otherProcess || otherVersion || namedOnce && m.Request != like.Request
 		return m.Event != 0 && m.Event == like.Event && !distinct
 	})
 }
@@ -126,7 +102,7 @@ func (all Steps) Reason() string { return all[len(all)-1].Reason }
 // arrived after the mark, since the order of arrival speaks for the missing step then.
 func (all Steps) Before(st timeline.Step) Steps {
 	seq, at, tolerance := st.Seq, st.Time+st.Doubt, st.Tolerance
-	return all.where(func(m *statev1.MissingStep) bool {
+	return all.Where(func(m *statev1.MissingStep) bool {
 		if m.Version != nil && st.OnlyByVersion && *m.Version != st.Version[0] {
 			return *m.Version < st.Version[0]
 		}
@@ -139,15 +115,16 @@ func (all Steps) Before(st timeline.Step) Steps {
 
 // After returns the steps that may have happened at a time or later.
 func (all Steps) After(at int64) Steps {
-	return all.where(func(m *statev1.MissingStep) bool { return m.Until >= at })
+	return all.Where(func(m *statev1.MissingStep) bool { return m.Until >= at })
 }
 
 // By returns the steps that may have happened at a time or earlier.
 func (all Steps) By(at int64) Steps {
-	return all.where(func(m *statev1.MissingStep) bool { return m.From <= at })
+	return all.Where(func(m *statev1.MissingStep) bool { return m.From <= at })
 }
 
-func (all Steps) where(holds func(*statev1.MissingStep) bool) (some Steps) {
+// Where returns the marks for which a condition holds.
+func (all Steps) Where(holds func(*statev1.MissingStep) bool) (some Steps) {
 	for _, m := range all {
 		if holds(m) {
 			some = append(some, m)

@@ -8,6 +8,7 @@ package possible
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,9 +24,12 @@ const (
 	SearchLimit  = "search_limit"
 )
 
-// orderReasons has these reasons. Each has its own remedy, and so its own key, whose cause is its place here from 1 on. The reasons of
-// missing steps share the cause 0, since an instance may have several of them for one fault.
-var orderReasons = []string{CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit}
+// causes has the reasons of each doubt that have their own remedy, and so their own key, whose cause is their place here from 1 on. The
+// reasons of marks share the cause 0, since an instance may have several of them for one fault.
+var causes = map[ledger.Outcome][]string{
+	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
+	ledger.LacksStep:    {lack.Adoption, lack.Gap, lack.Missed, lack.NoKey, lack.NoAction, lack.Repeated, lack.Mock, lack.Migration, lack.Unseen},
+}
 
 const (
 	// MaxNames bounds the names of an instance. Further possible deviations share one without a name.
@@ -63,7 +67,7 @@ func IsUnnamed(d *Deviation) bool { return d.GetReason() == DoubtOf(d).String() 
 
 // DoubtOf returns ledger.OrderUnknown or ledger.LacksStep.
 func DoubtOf(d *Deviation) ledger.Outcome {
-	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(orderReasons, d.GetReason()) {
+	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(causes[ledger.OrderUnknown], d.GetReason()) {
 		return ledger.OrderUnknown
 	}
 	return ledger.LacksStep
@@ -79,18 +83,19 @@ func KeyOf(namespace, spec string, d *Deviation) ledger.Key {
 		Namespace: namespace, Spec: spec, Kind: d.GetKind(), Rule: d.GetRule(),
 		Transition: model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()},
 	}
-	return ledger.PossibleKey(fault, DoubtOf(d), slices.Index(orderReasons, d.GetReason())+1)
+	doubt := DoubtOf(d)
+	return ledger.PossibleKey(fault, doubt, slices.Index(causes[doubt], d.GetReason())+1)
 }
 
 // OfKey is the inverse of KeyOf, without steps. missing is the reason if a missing step is in doubt.
 func OfKey(k ledger.Key, missing string) *Deviation {
-	fault, _ := k.Fault()
+	fault, doubt := k.Fault()
 	d := &Deviation{Kind: fault.Kind, Rule: fault.Rule, Reason: missing}
 	if t := fault.Transition; t != (model.Transition{}) {
 		d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
 	}
 	if cause := k.Cause(); cause > 0 {
-		d.Reason = orderReasons[cause-1]
+		d.Reason = causes[doubt][cause-1]
 	}
 	return d
 }

@@ -47,15 +47,13 @@ func InWords(spec string, d *Deviation) *Deviation {
 		return d
 	}
 	d.Why = fmt.Sprintf("A step that could explain it %s.", lack.Why(d.Reason))
-	switch d.Reason {
-	case lack.TooLate:
-		d.Remedy = "To decide it for further instances, send steps sooner, each with an event time, for 'model: specification'."
-	case lack.Skipped:
-		d.Remedy = "To decide it, correct the mapping or the record, and read the source again."
-	case lack.Restore:
-		d.Remedy = "To decide it, compare the history with your own records."
+	switch cure := lack.Cure(d.Reason); {
+	case d.Reason == lack.TooLate:
+		d.Remedy = fmt.Sprintf("To decide it for further instances, %s.", cure)
+	case key.Cause() > 0:
+		d.Remedy = fmt.Sprintf("To decide it from now on, %s.", cure)
 	default:
-		d.Remedy = "To decide it, send the missing step again."
+		d.Remedy = fmt.Sprintf("To decide it, %s.", cure)
 	}
 	return d
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -37,7 +38,7 @@ func (c *check) doubt() (certain []use) {
 			continue
 		}
 		if some.counts {
-			c.state.Incomplete |= r.bit()
+			c.overlook(r, c.isOwnAction, c.whyInDoubt())
 		}
 		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // crossGap has decided
 			continue
@@ -60,4 +61,12 @@ func (c *check) doubt() (certain []use) {
 		}
 	}
 	return certain
+}
+
+// whyInDoubt returns the reason of package lack for a step with Maybe.
+func (c *check) whyInDoubt() string {
+	if c.Gap != nil {
+		return c.gapReason()
+	}
+	return marks.NoAction
 }

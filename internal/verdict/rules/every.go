@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -53,9 +54,7 @@ func (c *check) requireEvery(r *rule) *cause {
 	for _, key := range known.sorted() {
 		m := known.memoryOf(key)
 		v := c.holdsFor(r, m)
-		if c.Lacks != nil {
-			c.notePossible(r, r.holds(c.Step, m.values), v)
-		}
+		m = c.withoutUnseen(r, m, true)
 		why = cmp.Or(why, v.unknown)
 		if v.unknown == nil && r.selects(c.Step, m.values) == truth(true) {
 			c.weigh(r, m.values)
@@ -87,6 +86,9 @@ func (c *check) requireEvery(r *rule) *cause {
 
 // holdsFor returns whether the step is in order for one key, whatever the missing steps were.
 func (c *check) holdsFor(r *rule, m memory) value {
+	if c.Holes != nil {
+		return c.despiteUnsure(r, m, c.decide(r, m))
+	}
 	v := r.holds(c.Step, m.values)
 	if c.Lacks != nil && v.unknown == nil {
 		v = r.holds(c.Step, c.besideMissing(r, m, v))
@@ -128,7 +130,7 @@ func (k keys) sorted() []string {
 // memoryOf is check.memoryOf without a search. The key need not exist.
 func (k keys) memoryOf(key string) memory {
 	totals, _ := k.check.totals(nil, k.rule, k.totals[key])
-	m := memory{values: k.readable(k.rule, totals)}
+	m := k.memoryOfTotals(k.rule, key, k.totals[key], totals)
 	if len(k.rule.previous) == 0 {
 		return m
 	}
@@ -142,7 +144,7 @@ func (k keys) doubtOthers() *cause {
 	if (k.state.Incomplete|k.state.Full|lacking(k.state))&r.bit() != 0 {
 		hidden = cmp.Or(hidden, &cause{reason: noTotals})
 	}
-	if m := k.Lacks.since(0); hidden == nil && len(m.GetActions()) > 0 {
+	if m := k.namedMark(); hidden == nil && len(m.GetActions()) > 0 {
 		hidden = &cause{reason: MissingStep, field: m.Actions[0], text: m.Reason}
 	}
 	if hidden == nil {
@@ -156,4 +158,17 @@ func (k keys) doubtOthers() *cause {
 		return v.unknown
 	}
 	return hidden
+}
+
+// namedMark returns the newest mark before the step that names an action, if there is one.
+func (c *check) namedMark() *statev1.MissingStep {
+	if c.Holes == nil {
+		return c.Lacks.since(0)
+	}
+	for _, m := range slices.Backward(c.Holes.Missing()) {
+		if len(m.Actions) > 0 {
+			return m
+		}
+	}
+	return nil
 }

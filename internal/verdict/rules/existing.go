@@ -91,8 +91,9 @@ func (c *check) requireFinal(r *rule) *cause {
 	if why != nil {
 		return why
 	}
-	totals, _ := c.totals(make([]value, 0, 4), r, findEntry(c.state.Totals, r.index, key))
-	return c.trigger(r, key, c.memoryOf(r, key, totals))
+	e := findEntry(c.state.Totals, r.index, key)
+	totals, _ := c.totals(make([]value, 0, 4), r, e)
+	return c.trigger(r, key, c.memoryOf(r, key, e, totals))
 }
 
 // checkAction checks the steps with one action against a rule, until one breaks it. It returns why some are unchecked, or nil.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/text/wording"
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -187,6 +188,9 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	case f.ExistingRows && f.Reason == overLimit && f.Field != "":
 		return fmt.Sprintf("they have more than %d KiB of data. The totals have them all, and later steps are checked.", maxKeptBytes>>10)
 	}
+	if why := whyUnseenInWords(f); why != "" {
+		return why
+	}
 	switch f.Reason {
 	case missing:
 		if f.Text != "" { // leftout.Key, unless it is erased
@@ -232,4 +236,21 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return fmt.Sprintf("the instance has reached the limit of %d keys or %d KiB of totals. Divide it into several instances.", spec.MaxKeys, spec.MaxTotalsBytes>>10)
 	}
 	return "its stored form is not valid. Apply the specification again."
+}
+
+// ofRecord is the text of a finding whose cause has the field of that name.
+const ofRecord = "record"
+
+// whyUnseenInWords is whyUnchecked for a finding that names why steps are unseen. It returns "" for any other finding.
+func whyUnseenInWords(f *typesv1.Finding) string {
+	switch {
+	case f.Reason == previousUnknown && f.Text == ofRecord:
+		return fmt.Sprintf("the previous %q is unknown, since it comes from a record that may include this step. Send the field only with the steps that change it.", f.Field)
+	case !marks.IsReason(f.Text):
+	case f.Reason == previousUnknown:
+		return fmt.Sprintf("the previous %q is unknown, since a step %s. The next step with that field makes it known.", f.Field, marks.Why(f.Text))
+	case f.Reason == noTotals:
+		return fmt.Sprintf("its totals lack earlier steps: one %s. To check the rule, %s.", marks.Why(f.Text), marks.Cure(f.Text))
+	}
+	return ""
 }

@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -30,13 +31,21 @@ func (c *check) follow(r *rule) {
 		c.remember(r, key, e, append(values, e.values...))
 		return
 	}
+	var dated dates
+	hasMarks := c.Holes != nil && len(c.Holes.Missing()) > 0
+	if hasMarks || c.Action == NoAction {
+		dated = r.afterPrevious(e.values).dates()
+	}
 	for i, v := range r.recall(make([]recalled, 0, 2), e.values, lostOf(entries, r)) {
 		if operand := r.previous[i]; c.changes(operand) {
 			v = c.after(operand, v)
+			if hasMarks { // a record without a step leaves the older date
+				dated = dated.with(i, c.date())
+			}
 		}
 		values = appendRecalled(values, v)
 	}
-	c.remember(r, key, e, values)
+	c.remember(r, key, e, appendDates(values, dated))
 }
 
 // namesKey reports whether the step may give a rule a key of for_every that only the recall would have.
@@ -71,9 +80,8 @@ func (st *Step) has(field string) bool {
 // owes reports whether a rule needs a field from the step. A step that lacks such a field has probably changed it all the same, and the
 // next step must not be held to the value from before.
 func (c *check) owes(field string) bool {
-	isOwn := func(action string) bool { return action == c.Action || slices.Contains(c.Maybe, action) }
 	needs := func(r *rule) bool {
-		if !slices.ContainsFunc(r.Actions, isOwn) || r.exempts(c.Step, ofStep) {
+		if !slices.ContainsFunc(r.Actions, c.isOwnAction) || r.exempts(c.Step, ofStep) {
 			return false
 		}
 		v := evaluate(r.code, c.Step, nil, ofStep)
@@ -104,6 +112,8 @@ func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
 		return old
 	case c.Action == NoAction && c.Unsure && old.unknown == nil: // the step that has made this change may still come
 		v.value, v.seq = old.value, old.seq
+	case c.Unplaced && c.Bounds:
+		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field, text: marks.TooLate}}
 	case c.ofPast || c.Unplaced:
 		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field}}
 	case v.absent():

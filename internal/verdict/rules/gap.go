@@ -12,13 +12,18 @@ import (
 func (c *check) bridge() {
 	missed := c.Unseen != nil && c.Unseen.Missed
 	for _, r := range c.set.rules {
-		if missed || c.PastFollows && !c.WholePast {
+		switch {
+		case missed || c.PastFollows && !c.WholePast:
 			r.lackSome(c.state, c.Gap)
-		} else if !c.WholePast && !c.Stays || r.counts(c.Gap) {
+			c.noteGap(r, c.Gap)
+		case !c.WholePast && !c.Stays:
 			c.state.Incomplete |= r.bit()
+			c.noteGap(r, anyAction)
+		case r.counts(c.Gap):
+			c.overlook(r, c.Gap, c.gapReason())
 		}
 	}
-	c.set.forget(c.state)
+	c.set.forgetFor(c.state, c.gapReason())
 	if c.Unseen != nil {
 		c.crossGap()
 	} else {

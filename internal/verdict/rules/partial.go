@@ -7,8 +7,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// RuleState.Incomplete gives up all totals of a rule. From feature.Past on, the totals of single actions can be unknown instead. The
-// rule then goes on counting the others, so that the past of those actions makes it whole again.
+// RuleState.Incomplete says that all totals of a rule lack steps. From feature.Past on, that can hold for single actions instead, so
+// that the past of those actions makes the rule whole again.
 
 // Lack returns a state that lacks a step with an action. It changes the old state, which may be nil.
 func (s *Set) Lack(state *statev1.RuleState, action string) *statev1.RuleState {
@@ -26,6 +26,7 @@ func (s *Set) Lack(state *statev1.RuleState, action string) *statev1.RuleState {
 // LackSome prepares a state, which is not nil, for steps among which those with some actions may be missing anywhere.
 func (s *Set) LackSome(state *statev1.RuleState, some func(action string) bool) {
 	anyLacks := s.Follows() && (some(NoAction) || slices.ContainsFunc(s.actions, some))
+	blame(state, 0, anywhere)
 	for _, r := range s.rules {
 		r.lackSome(state, some)
 		if r.follows() && anyLacks {
@@ -88,14 +89,14 @@ func lacking(state *statev1.RuleState) (rules uint64) {
 	return rules
 }
 
-// readable returns the stored totals of a rule as its expression may see them.
+// readable returns the stored totals of a rule as its expression may see them. With Holes, sight.known decides that.
 func (c *check) readable(r *rule, totals []value) []value {
-	if lacking(c.state)&r.bit() == 0 {
+	if c.Holes != nil || (c.state.Incomplete|lacking(c.state))&r.bit() == 0 {
 		return totals
 	}
 	list := slices.Clone(totals)
 	for i, t := range r.totals {
-		if totalsOf(c.state, t.Action).GetUnknown()&r.bit() != 0 {
+		if r.lacksAction(c.state, t.Action) {
 			list[i] = value{unknown: &cause{reason: noTotals}}
 		}
 	}

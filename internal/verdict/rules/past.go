@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -29,8 +30,9 @@ type Told struct {
 	Ever func(action string) bool
 	// Mends is set from feature.Proof on: a rule is no longer unchecked once it was checked for all its rows.
 	Mends bool
-	// HeedsLeftOut is that of Step.
-	HeedsLeftOut bool
+	// HeedsLeftOut, Bounds and Origin are those of Step.
+	HeedsLeftOut, Bounds bool
+	Origin               string
 	// ChecksFinal is set from feature.FinalAction on. State is the state of the instance, for that check.
 	ChecksFinal bool
 	State       string
@@ -44,7 +46,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	if !s.Follows() && !slices.ContainsFunc(s.rules, func(r *rule) bool { return len(r.totals) > 0 }) {
 		return Result{State: state}
 	}
-	c := s.begin(state, &Step{ID: part.ID, Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, ofPast: true})
+	c := s.begin(state, &Step{ID: part.ID, Meta: part.Meta, HeedsLeftOut: part.HeedsLeftOut, Bounds: part.Bounds, Origin: part.Origin, ofPast: true})
 	if c.state.Partial == nil {
 		c.state.Partial = &statev1.PartialTotals{}
 	}
@@ -79,6 +81,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	if len(p.Actions) == 0 {
 		c.state.Partial = nil
 	}
+	blame(c.state, ^(c.state.Incomplete | lacking(c.state)), "")
 	return c.result()
 }
 
@@ -179,6 +182,7 @@ func (c *check) fill(a *statev1.ActionTotals) {
 		key, why := c.key(u.rule)
 		if why != nil {
 			c.state.Incomplete |= u.bit()
+			c.noteUnseen(u.rule, c.isOwnAction, marks.NoKey)
 			continue
 		}
 		e := findEntry(c.state.Totals, u.index, key)

@@ -297,12 +297,30 @@ func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, 
 
 // falseFor is FalseFor for code that it may change. known returns what is known of an operand with a value.
 func falseFor(code []instruction, values []string, known func(*typesv1.Instruction, value) value) (isFalse bool, rest []string, fits bool) {
+	operands, rest, fits := parseOperands(code, values)
+	if !fits {
+		return false, nil, false
+	}
 	for i, in := range code {
+		if in.operands == 0 && in.Op != "const" {
+			code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{known(in.Instruction, operands[i])}}
+		}
+	}
+	return evaluate(code, nil, nil, nil) == truth(false), rest, true
+}
+
+// parseOperands returns the value of each operand of some code at its place, from the first values of a finding.
+func parseOperands(code []instruction, values []string) (operands []value, rest []string, fits bool) {
+	operands = make([]value, len(code))
+	for i, in := range code {
+		if in.Op == "const" {
+			operands[i] = in.values[0]
+		}
 		if in.operands > 0 || in.Op == "const" {
 			continue
 		}
 		if len(values) == 0 {
-			return false, nil, false
+			return nil, nil, false
 		}
 		v, valid := parse(in.Type, values[0])
 		switch {
@@ -313,10 +331,9 @@ func falseFor(code []instruction, values []string, known func(*typesv1.Instructi
 		case len(values[0]) >= maxQuoted && strings.HasSuffix(values[0], "…"):
 			v = value{unknown: &cause{reason: unseen}}
 		case !valid:
-			return false, nil, false
+			return nil, nil, false
 		}
-		code[i] = instruction{Instruction: &typesv1.Instruction{Op: "const"}, values: []value{known(in.Instruction, v)}}
-		values = values[1:]
+		operands[i], values = v, values[1:]
 	}
-	return evaluate(code, nil, nil, nil) == truth(false), values, true
+	return operands, values, true
 }

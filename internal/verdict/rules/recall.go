@@ -72,6 +72,9 @@ func (s *Set) Follows() bool { return len(s.following) > 0 }
 type memory struct {
 	// values has those of program.totals, and then those of program.previous.
 	values []value
+	// key and dates are set only in an instance with holes.
+	key   string
+	dates dates
 	// since is the earliest step that has given a previous value. It is 0 if a field has none.
 	since uint64
 	// unsure is set if the previous values can confirm a step, but cannot refute it. doubted is then the place of such a value in
@@ -82,7 +85,7 @@ type memory struct {
 
 // whyUnsure returns the cause for a memory that is unsure.
 func (r *rule) whyUnsure(m memory) *cause {
-	return &cause{reason: previousUnknown, field: r.previous[m.doubted].Field}
+	return &cause{reason: previousUnknown, field: r.previous[m.doubted].Field, ofRecord: true}
 }
 
 // despiteUnsure returns the result v of a rule, or an unknown value if the rule is false only by previous values that are unsure.
@@ -90,21 +93,30 @@ func (c *check) despiteUnsure(r *rule, m memory, v value) value {
 	if !m.unsure || v != truth(false) {
 		return v
 	}
-	sure := memory{values: slices.Clone(m.values[:len(r.totals)]), since: m.since}
+	sure := memory{values: slices.Clone(m.values[:len(r.totals)]), key: m.key, dates: m.dates, since: m.since}
 	for range r.previous {
 		sure.values = append(sure.values, value{unknown: r.whyUnsure(m)})
 	}
 	return c.holdsFor(r, sure)
 }
 
-// memoryOf returns the memory of a rule for a key, given the totals that are stored for that key.
-func (c *check) memoryOf(r *rule, key string, totals []value) memory {
-	m := memory{values: c.readable(r, totals)}
+// memoryOf returns the memory of a rule for a key, given the entry and the totals that are stored for that key.
+func (c *check) memoryOf(r *rule, key string, e entry, totals []value) memory {
+	m := c.memoryOfTotals(r, key, e, totals)
 	if len(r.previous) == 0 {
 		return m
 	}
 	entries := c.state.GetRecall().GetEntries()
 	return c.withPrevious(m, r, findEntry(entries, r.index, key).values, lostOf(entries, r))
+}
+
+// memoryOfTotals is memoryOf without the previous values.
+func (c *check) memoryOfTotals(r *rule, key string, e entry, totals []value) memory {
+	m := memory{values: c.readable(r, totals)}
+	if c.Holes != nil {
+		m.key, m.dates = key, r.afterTotals(e.values).dates()
+	}
+	return m
 }
 
 // withPrevious adds the previous values of an entry, which may be empty, to a memory. lost is the result of lostOf.
@@ -117,6 +129,11 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 		mayBeWrong := v.unsure || mayLackSteps
 		if mayBeWrong || v.mayInclude(c.Step) || c.echoes(r, r.previous[i], v) {
 			m.unsure, m.doubted = true, i
+		}
+	}
+	if c.Holes != nil {
+		for i, at := range r.afterPrevious(stored).dates() {
+			m.dates = m.dates.with(len(r.totals)+i, at)
 		}
 	}
 	return m
@@ -132,7 +149,7 @@ func (r *rule) recall(list []recalled, stored reader, lost *cause) []recalled {
 		case lost == nil:
 			v.unknown = &cause{reason: noPrevious, field: operand.Field}
 		case lost.reason == noTotals:
-			v.unknown = &cause{reason: previousUnknown, field: operand.Field}
+			v.unknown = &cause{reason: previousUnknown, field: operand.Field, text: lost.text}
 		default:
 			v.unknown = lost
 		}
@@ -190,9 +207,12 @@ func (r *rule) forget(state *statev1.RuleState, why *cause) {
 }
 
 // forget is for steps that rules have not seen.
-func (s *Set) forget(state *statev1.RuleState) {
+func (s *Set) forget(state *statev1.RuleState) { s.forgetFor(state, "") }
+
+// forgetFor is forget with a reason of package lack.
+func (s *Set) forgetFor(state *statev1.RuleState, reason string) {
 	for _, r := range s.following {
-		r.forget(state, &cause{reason: noTotals})
+		r.forget(state, &cause{reason: noTotals, text: reason})
 	}
 }
 

@@ -36,6 +36,12 @@ func (s *Set) ResetTime(state *statev1.RuleState, now int64) {
 		totals = appendEntry(totals, int(index), key, values)
 	}
 	state.Totals = totals
+	for _, r := range s.following {
+		undated := func(values reader) []byte { return values[:len(values)-len(r.afterPrevious(values))] }
+		if state.Recall != nil {
+			state.Recall.Entries = r.rewrite(state.Recall.Entries, undated)
+		}
+	}
 }
 
 // withoutFuture returns the values of an entry of the rule's totals, in which each last_time after now is unknown.

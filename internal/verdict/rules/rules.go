@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"slices"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -165,8 +166,12 @@ type Step struct {
 	PastFollows bool
 	// Alongside, if not nil, returns the earlier steps of the same transaction that may as well have come after this one.
 	Alongside func() []Step
-	// Lacks is nil unless the instance lacks a step.
-	Lacks *Lacks
+	// Bounds is set from feature.Bounds on. Holes is then set if the instance has a mark or HasUnseen, and Origin is why it may lack
+	// steps of which its state does not tell the cause. Lacks is for the marks below that level.
+	Bounds bool
+	Holes  Holes
+	Origin string
+	Lacks  *Lacks
 	// Unplaced is set for a step that may have happened before the steps that it follows here.
 	Unplaced bool
 	// Unsure is set if the next step may have found other values in the fields of Data.
@@ -228,8 +233,8 @@ type Result struct {
 	Remarked []*typesv1.Finding
 	// Signs is about the amounts of the step, or of the rows of a past.
 	Signs Signs
-	// PossiblyBroken is the set of the rules that the step breaks unless a missing step explains it. They are unchecked.
-	PossiblyBroken uint64
+	// Suspicions count only for the rules that the step leaves unchecked.
+	Suspicions []Suspicion
 	// Unordered has the findings about deadlines that a step may have met in another order.
 	Unordered []*typesv1.Finding
 }
@@ -244,9 +249,10 @@ type check struct {
 	unordered []*typesv1.Finding
 	passed    uint64
 	signs     Signs
-	// wasUnchecked, possiblyBroken and impossible are those of the result.
-	wasUnchecked, possiblyBroken uint64
-	impossible                   bool
+	// wasUnchecked, suspicions and impossible are those of the result.
+	wasUnchecked uint64
+	suspicions   []Suspicion
+	impossible   bool
 	// closed is a deadline that is not in use, whose memory the next one takes.
 	closed *statev1.RuleDeadline
 }
@@ -267,7 +273,7 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 }
 
 func (c *check) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.possiblyBroken, c.unordered}
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.suspicions, c.unordered}
 }
 
 // Concerns reports whether Check may do anything for a step with this action and target.
@@ -288,6 +294,9 @@ func (s *Set) Remembers(actions []string) bool {
 // Check applies the rules and timeouts to the next step of an instance.
 func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 	c := s.begin(state, st)
+	if st.Holes != nil {
+		c.resume()
+	}
 	uses := s.byAction[st.Action]
 	if st.Gap != nil {
 		uses = nil
@@ -316,6 +325,14 @@ func (c *check) uncheck(r *rule, why *cause) {
 	c.passed &^= r.bit()
 	f := c.find(Unchecked, r)
 	f.Reason, f.Field, f.Text, f.FieldSeq = why.reason, why.field, why.text, why.seq
+	lacksCause := why.text == "" && why.seq == 0 && (why.reason == noTotals || why.reason == previousUnknown)
+	switch {
+	case !c.Bounds || !lacksCause:
+	case why.ofRecord:
+		f.Text = ofRecord
+	default:
+		f.Text = cmp.Or(r.whyUnseen(c.state), c.Origin, marks.Unseen)
+	}
 }
 
 // apply applies one rule. It returns why the rule is unchecked, or nil.
@@ -330,7 +347,7 @@ func (c *check) apply(u use) *cause {
 			return nil
 		}
 		if u.counts {
-			c.state.Incomplete |= u.bit()
+			c.overlook(u.rule, c.isOwnAction, marks.NoKey)
 		}
 		if u.closes {
 			c.abandon(u.rule, func(string) bool { return true })
@@ -347,7 +364,7 @@ func (c *check) apply(u use) *cause {
 	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
 	found := len(c.findings)
 	if u.triggers {
-		why = c.trigger(u.rule, key, c.memoryOf(u.rule, key, totals))
+		why = c.trigger(u.rule, key, c.memoryOf(u.rule, key, e, totals))
 	}
 	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
 		return &cause{reason: overLimit}
@@ -357,6 +374,10 @@ func (c *check) apply(u use) *cause {
 
 // trigger checks a step with an action of a rule, or opens its deadline. It returns why it cannot, or nil.
 func (c *check) trigger(r *rule, key string, m memory) *cause {
+	if c.Holes != nil && len(r.Expect) == 0 {
+		return c.requireDespiteHoles(r, m)
+	}
+	m = c.withoutUnseen(r, m, false)
 	switch selected := r.selects(c.Step, m.values); {
 	case selected == truth(false):
 		return nil
@@ -373,9 +394,13 @@ func (c *check) trigger(r *rule, key string, m memory) *cause {
 func (c *check) require(r *rule, key string, m memory) *cause {
 	v := r.run(c.Step, m.values)
 	if c.Lacks != nil && v.unknown == nil {
-		v = c.notePossible(r, v, c.despiteMissing(r, m, v))
+		v = c.despiteMissing(r, m, v)
 	}
-	v = c.despiteUnsure(r, m, v)
+	return c.conclude(r, key, m, c.despiteUnsure(r, m, v))
+}
+
+// conclude notes the result v of a requirement. It returns why that is unknown, or nil.
+func (c *check) conclude(r *rule, key string, m memory, v value) *cause {
 	c.weigh(r, m.values)
 	switch v {
 	case truth(true):

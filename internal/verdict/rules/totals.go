@@ -74,11 +74,11 @@ func (e entry) fits(list []byte, key string, next []byte) bool {
 	return len(list)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
 }
 
-// totals appends the totals of an entry to list. known is false if they lack earlier steps.
+// totals appends the totals of an entry to list. known is false if the rule does not count for its key.
 func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 	var lost *cause
 	switch {
-	case c.state.Incomplete&r.bit() != 0:
+	case c.state.Incomplete&r.bit() != 0 && !c.Bounds:
 		lost = &cause{reason: noTotals}
 	case e.from == e.to && c.state.Full&r.bit() != 0:
 		lost = &cause{reason: overLimit}
@@ -129,7 +129,7 @@ func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 	for i, t := range r.totals {
 		values = appendValue(values, c.counted(r, t, totals[i]))
 	}
-	fits := c.store(r, key, e, values)
+	fits := c.store(r, key, e, appendDates(values, c.datesWithStep(r, e)))
 	if fits && c.state.Partial != nil && c.fills(r, c.Action) {
 		c.setLatest(r, key, afterPast)
 	}

@@ -27,6 +27,8 @@ type Unseen struct {
 	Guessed bool
 	// Missed is set if the steps were left out by a sender that had no gap.
 	Missed bool
+	// GoesBack is set if no way leads to the present state from the one before.
+	GoesBack bool
 	// LeavesOpen is set from feature.LeftOpen on.
 	LeavesOpen bool
 	// Past is nil unless a past has come in one part. Keys are those of the rows that the instance knew before it.

@@ -27,6 +27,8 @@ type cause struct {
 	seq         uint64
 	// atLeast is set if the value is a number, and no less than its field n.
 	atLeast bool
+	// ofRecord is set for a previous value that a record without a step leaves in doubt.
+	ofRecord bool
 }
 
 const (

@@ -2005,7 +2005,7 @@ type MissingStep struct {
 	// Empty if it is unknown, and "__initialisation__" for a beginning.
 	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// Only in responses: "refused", "dropped", "too_late", "lost", or "restore" for all that happened after a backup.
+	// Only in responses: "refused", "dropped", "skipped", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

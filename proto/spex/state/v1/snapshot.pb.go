@@ -3189,7 +3189,10 @@ type RuleState struct {
 	// At most one for each rule. From feature level 10 on.
 	Doubts []*DeadlineDoubt `protobuf:"bytes,44,rep,name=doubts,proto3" json:"doubts,omitempty"`
 	// Unset unless a rule reads a previous value, or has for_every. From feature level 11 on.
-	Recall        *Recall `protobuf:"bytes,45,opt,name=recall,proto3" json:"recall,omitempty"`
+	Recall *Recall `protobuf:"bytes,45,opt,name=recall,proto3" json:"recall,omitempty"`
+	// Why rules are in incomplete or partial, the newest cause last. Such a rule counts the steps that it sees once it is named
+	// here. From feature level 12 on.
+	Unseen        []*UnseenSteps `protobuf:"bytes,46,rep,name=unseen,proto3" json:"unseen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3322,6 +3325,67 @@ func (x *RuleState) GetRecall() *Recall {
 	return nil
 }
 
+func (x *RuleState) GetUnseen() []*UnseenSteps {
+	if x != nil {
+		return x.Unseen
+	}
+	return nil
+}
+
+// UnseenSteps is one cause for which the totals of some rules lack steps.
+type UnseenSteps struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rules uint64                 `protobuf:"varint,1,opt,name=rules,proto3" json:"rules,omitempty"`
+	// See spex.types.v1.PossibleDeviation.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnseenSteps) Reset() {
+	*x = UnseenSteps{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnseenSteps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnseenSteps) ProtoMessage() {}
+
+func (x *UnseenSteps) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnseenSteps.ProtoReflect.Descriptor instead.
+func (*UnseenSteps) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *UnseenSteps) GetRules() uint64 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
+}
+
+func (x *UnseenSteps) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Recall is what rules remember of steps with any action: previous values, and the keys of for_every.
 type Recall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3333,7 +3397,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3345,7 +3409,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3358,7 +3422,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Recall) GetEntries() []byte {
@@ -3390,7 +3454,7 @@ type DeadlineDoubt struct {
 
 func (x *DeadlineDoubt) Reset() {
 	*x = DeadlineDoubt{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3466,7 @@ func (x *DeadlineDoubt) String() string {
 func (*DeadlineDoubt) ProtoMessage() {}
 
 func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3479,7 @@ func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlineDoubt.ProtoReflect.Descriptor instead.
 func (*DeadlineDoubt) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeadlineDoubt) GetRule() uint32 {
@@ -3483,7 +3547,7 @@ type PartialTotals struct {
 
 func (x *PartialTotals) Reset() {
 	*x = PartialTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3559,7 @@ func (x *PartialTotals) String() string {
 func (*PartialTotals) ProtoMessage() {}
 
 func (x *PartialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3572,7 @@ func (x *PartialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
 func (*PartialTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PartialTotals) GetActions() []*ActionTotals {
@@ -3554,7 +3618,7 @@ type ActionTotals struct {
 
 func (x *ActionTotals) Reset() {
 	*x = ActionTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3566,7 +3630,7 @@ func (x *ActionTotals) String() string {
 func (*ActionTotals) ProtoMessage() {}
 
 func (x *ActionTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3579,7 +3643,7 @@ func (x *ActionTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
 func (*ActionTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ActionTotals) GetAction() string {
@@ -3646,7 +3710,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3722,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3735,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -3799,7 +3863,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3811,7 +3875,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3824,7 +3888,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -3874,7 +3938,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +3950,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +3963,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -3972,7 +4036,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4048,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4061,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -4093,7 +4157,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4169,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4182,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -4272,7 +4336,7 @@ type RareEvidence struct {
 
 func (x *RareEvidence) Reset() {
 	*x = RareEvidence{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4284,7 +4348,7 @@ func (x *RareEvidence) String() string {
 func (*RareEvidence) ProtoMessage() {}
 
 func (x *RareEvidence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4297,7 +4361,7 @@ func (x *RareEvidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RareEvidence.ProtoReflect.Descriptor instead.
 func (*RareEvidence) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RareEvidence) GetCommitTime() int64 {
@@ -4439,7 +4503,7 @@ type UndecidedFault struct {
 
 func (x *UndecidedFault) Reset() {
 	*x = UndecidedFault{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4515,7 @@ func (x *UndecidedFault) String() string {
 func (*UndecidedFault) ProtoMessage() {}
 
 func (x *UndecidedFault) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4528,7 @@ func (x *UndecidedFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndecidedFault.ProtoReflect.Descriptor instead.
 func (*UndecidedFault) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UndecidedFault) GetKind() v1.ReportKind {
@@ -4511,7 +4575,7 @@ type OrderRecord struct {
 
 func (x *OrderRecord) Reset() {
 	*x = OrderRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4587,7 @@ func (x *OrderRecord) String() string {
 func (*OrderRecord) ProtoMessage() {}
 
 func (x *OrderRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4600,7 @@ func (x *OrderRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
 func (*OrderRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OrderRecord) GetBehind() uint64 {
@@ -4612,14 +4676,18 @@ type MissingStep struct {
 	// A hash of the process that has sent the step, or 0. A step of another process at the same time is another step.
 	Process uint64 `protobuf:"varint,11,opt,name=process,proto3" json:"process,omitempty"`
 	// See spex.v1.TransitionRequest.
-	Version       *uint64 `protobuf:"varint,12,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	Version *uint64 `protobuf:"varint,12,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	// The most steps that the mark stands for; 0 means any number. The fields from here on are from feature level 12 on.
+	Steps uint32 `protobuf:"varint,13,opt,name=steps,proto3" json:"steps,omitempty"`
+	// Several marks have become this one, so nothing may be missing in parts of its time.
+	Merged        bool `protobuf:"varint,14,opt,name=merged,proto3" json:"merged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MissingStep) Reset() {
 	*x = MissingStep{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4631,7 +4699,7 @@ func (x *MissingStep) String() string {
 func (*MissingStep) ProtoMessage() {}
 
 func (x *MissingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4644,7 +4712,7 @@ func (x *MissingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
 func (*MissingStep) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MissingStep) GetActions() []string {
@@ -4731,6 +4799,20 @@ func (x *MissingStep) GetVersion() uint64 {
 	return 0
 }
 
+func (x *MissingStep) GetSteps() uint32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *MissingStep) GetMerged() bool {
+	if x != nil {
+		return x.Merged
+	}
+	return false
+}
+
 // Possibilities is what the missing steps of an instance may have done so far, and what else is in doubt about it.
 type Possibilities struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4745,14 +4827,16 @@ type Possibilities struct {
 	// The fields from here on are from feature level 12 on.
 	Deviations []*v1.PossibleDeviation `protobuf:"bytes,5,rep,name=deviations,proto3" json:"deviations,omitempty"`
 	// A resync has stood for steps that nobody has seen.
-	Resynced      bool `protobuf:"varint,6,opt,name=resynced,proto3" json:"resynced,omitempty"`
+	Resynced bool `protobuf:"varint,6,opt,name=resynced,proto3" json:"resynced,omitempty"`
+	// The ways to those states, its own among them, that the instance can have reached only by missing steps which may still follow.
+	Ways          []*Way `protobuf:"bytes,7,rep,name=ways,proto3" json:"ways,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Possibilities) Reset() {
 	*x = Possibilities{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4764,7 +4848,7 @@ func (x *Possibilities) String() string {
 func (*Possibilities) ProtoMessage() {}
 
 func (x *Possibilities) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4777,7 +4861,7 @@ func (x *Possibilities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Possibilities.ProtoReflect.Descriptor instead.
 func (*Possibilities) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Possibilities) GetStates() []string {
@@ -4822,6 +4906,67 @@ func (x *Possibilities) GetResynced() bool {
 	return false
 }
 
+func (x *Possibilities) GetWays() []*Way {
+	if x != nil {
+		return x.Ways
+	}
+	return nil
+}
+
+// A Way is a state, with the missing steps that an instance has needed to come there.
+type Way struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// A hash of the mark of each of those steps, sorted.
+	Spent         []uint32 `protobuf:"fixed32,2,rep,packed,name=spent,proto3" json:"spent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Way) Reset() {
+	*x = Way{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Way) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Way) ProtoMessage() {}
+
+func (x *Way) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Way.ProtoReflect.Descriptor instead.
+func (*Way) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Way) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Way) GetSpent() []uint32 {
+	if x != nil {
+		return x.Spent
+	}
+	return nil
+}
+
 // SavedState is an instance as it was after its steps up to the place seq.
 type SavedState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4848,7 +4993,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4860,7 +5005,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4873,7 +5018,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -4976,7 +5121,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5133,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5146,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -5033,7 +5178,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5045,7 +5190,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5058,7 +5203,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -5154,7 +5299,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5311,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5324,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -5210,7 +5355,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5222,7 +5367,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5235,7 +5380,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -5312,7 +5457,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5324,7 +5469,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5337,7 +5482,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -5368,7 +5513,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5525,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5538,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -5469,7 +5614,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5481,7 +5626,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5494,7 +5639,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -5675,7 +5820,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5687,7 +5832,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5700,7 +5845,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -5769,7 +5914,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5926,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5939,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -5912,7 +6057,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5924,7 +6069,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5937,7 +6082,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -6015,7 +6160,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6027,7 +6172,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6040,7 +6185,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6138,7 +6283,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6295,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6308,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -6192,7 +6337,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6349,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6362,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -6246,7 +6391,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6258,7 +6403,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6271,7 +6416,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -6300,7 +6445,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6312,7 +6457,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6325,7 +6470,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -6655,7 +6800,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xf9\x03\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xad\x04\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -6673,7 +6818,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\apartial\x18* \x01(\v2\x1c.spex.state.v1.PartialTotalsR\apartial\x12%\n" +
 	"\x0eimpossible_seq\x18+ \x01(\x04R\rimpossibleSeq\x124\n" +
 	"\x06doubts\x18, \x03(\v2\x1c.spex.state.v1.DeadlineDoubtR\x06doubts\x12-\n" +
-	"\x06recall\x18- \x01(\v2\x15.spex.state.v1.RecallR\x06recall\"\"\n" +
+	"\x06recall\x18- \x01(\v2\x15.spex.state.v1.RecallR\x06recall\x122\n" +
+	"\x06unseen\x18. \x03(\v2\x1a.spex.state.v1.UnseenStepsR\x06unseen\";\n" +
+	"\vUnseenSteps\x12\x14\n" +
+	"\x05rules\x18\x01 \x01(\x04R\x05rules\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\"\n" +
 	"\x06Recall\x12\x18\n" +
 	"\aentries\x18\x01 \x01(\fR\aentries\"\xda\x01\n" +
 	"\rDeadlineDoubt\x12\x12\n" +
@@ -6800,7 +6949,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
 	"exactSince\x12(\n" +
 	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\x12*\n" +
-	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xc2\x02\n" +
+	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xf0\x02\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -6815,9 +6964,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tmay_lower\x18\n" +
 	" \x01(\bR\bmayLower\x12\x18\n" +
 	"\aprocess\x18\v \x01(\x04R\aprocess\x12\x1d\n" +
-	"\aversion\x18\f \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
+	"\aversion\x18\f \x01(\x04H\x00R\aversion\x88\x01\x01\x12\x14\n" +
+	"\x05steps\x18\r \x01(\rR\x05steps\x12\x16\n" +
+	"\x06merged\x18\x0e \x01(\bR\x06mergedB\n" +
 	"\n" +
-	"\b_version\"\xd5\x01\n" +
+	"\b_version\"\xfd\x01\n" +
 	"\rPossibilities\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\tR\x06states\x12\x18\n" +
 	"\aactions\x18\x02 \x03(\tR\aactions\x12\x18\n" +
@@ -6826,7 +6977,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"deviations\x18\x05 \x03(\v2 .spex.types.v1.PossibleDeviationR\n" +
 	"deviations\x12\x1a\n" +
-	"\bresynced\x18\x06 \x01(\bR\bresynced\"\xef\x03\n" +
+	"\bresynced\x18\x06 \x01(\bR\bresynced\x12&\n" +
+	"\x04ways\x18\a \x03(\v2\x12.spex.state.v1.WayR\x04ways\"1\n" +
+	"\x03Way\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
+	"\x05spent\x18\x02 \x03(\aR\x05spent\"\xef\x03\n" +
 	"\n" +
 	"SavedState\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x19\n" +
@@ -6992,7 +7147,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -7019,81 +7174,83 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*SourceRecord)(nil),         // 22: spex.state.v1.SourceRecord
 	(*EarlierVersion)(nil),       // 23: spex.state.v1.EarlierVersion
 	(*RuleState)(nil),            // 24: spex.state.v1.RuleState
-	(*Recall)(nil),               // 25: spex.state.v1.Recall
-	(*DeadlineDoubt)(nil),        // 26: spex.state.v1.DeadlineDoubt
-	(*PartialTotals)(nil),        // 27: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),         // 28: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),         // 29: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),     // 30: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),       // 31: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),   // 32: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),           // 33: spex.state.v1.StepRecord
-	(*RareEvidence)(nil),         // 34: spex.state.v1.RareEvidence
-	(*UndecidedFault)(nil),       // 35: spex.state.v1.UndecidedFault
-	(*OrderRecord)(nil),          // 36: spex.state.v1.OrderRecord
-	(*MissingStep)(nil),          // 37: spex.state.v1.MissingStep
-	(*Possibilities)(nil),        // 38: spex.state.v1.Possibilities
-	(*SavedState)(nil),           // 39: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),        // 40: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),           // 41: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),         // 42: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),       // 43: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),           // 44: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),       // 45: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),         // 46: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),    // 47: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),   // 48: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),         // 49: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),           // 50: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),      // 51: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),      // 52: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),       // 53: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),       // 54: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),           // 55: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 56: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 57: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 58: spex.state.v1.Token
-	(*Change)(nil),               // 59: spex.state.v1.Change
-	(*Note)(nil),                 // 60: spex.state.v1.Note
-	(*Decision)(nil),             // 61: spex.state.v1.Decision
-	(*Watermark)(nil),            // 62: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 63: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 64: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 65: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 66: spex.types.v1.Transition
-	(*RunCount)(nil),             // 67: spex.state.v1.RunCount
-	(*Restore)(nil),              // 68: spex.state.v1.Restore
-	(*Split)(nil),                // 69: spex.state.v1.Split
-	(*SlotRange)(nil),            // 70: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 71: spex.state.v1.Settings
-	(*Backup)(nil),               // 72: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 73: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 74: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 75: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 76: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil),  // 77: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 78: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 79: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 80: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 81: spex.types.v1.Consequences
-	(*Key)(nil),                  // 82: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 83: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 84: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 85: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 86: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 87: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 88: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 89: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 90: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 91: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 92: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 93: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 94: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 95: spex.types.v1.Effect
-	(*Step)(nil),                 // 96: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 97: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 98: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 99: spex.state.v1.Erasure
+	(*UnseenSteps)(nil),          // 25: spex.state.v1.UnseenSteps
+	(*Recall)(nil),               // 26: spex.state.v1.Recall
+	(*DeadlineDoubt)(nil),        // 27: spex.state.v1.DeadlineDoubt
+	(*PartialTotals)(nil),        // 28: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),         // 29: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),         // 30: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),     // 31: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),       // 32: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),   // 33: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),           // 34: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),         // 35: spex.state.v1.RareEvidence
+	(*UndecidedFault)(nil),       // 36: spex.state.v1.UndecidedFault
+	(*OrderRecord)(nil),          // 37: spex.state.v1.OrderRecord
+	(*MissingStep)(nil),          // 38: spex.state.v1.MissingStep
+	(*Possibilities)(nil),        // 39: spex.state.v1.Possibilities
+	(*Way)(nil),                  // 40: spex.state.v1.Way
+	(*SavedState)(nil),           // 41: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),        // 42: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),           // 43: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),         // 44: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),       // 45: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),           // 46: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),       // 47: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),         // 48: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),    // 49: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),   // 50: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),         // 51: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),           // 52: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),      // 53: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),      // 54: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),       // 55: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),       // 56: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),           // 57: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 58: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 59: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 60: spex.state.v1.Token
+	(*Change)(nil),               // 61: spex.state.v1.Change
+	(*Note)(nil),                 // 62: spex.state.v1.Note
+	(*Decision)(nil),             // 63: spex.state.v1.Decision
+	(*Watermark)(nil),            // 64: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 65: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 66: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 67: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 68: spex.types.v1.Transition
+	(*RunCount)(nil),             // 69: spex.state.v1.RunCount
+	(*Restore)(nil),              // 70: spex.state.v1.Restore
+	(*Split)(nil),                // 71: spex.state.v1.Split
+	(*SlotRange)(nil),            // 72: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 73: spex.state.v1.Settings
+	(*Backup)(nil),               // 74: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 75: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 76: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 77: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 78: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil),  // 79: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 80: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 81: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 82: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 83: spex.types.v1.Consequences
+	(*Key)(nil),                  // 84: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 85: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 86: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 87: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 88: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 89: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 90: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 91: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 92: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 93: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 94: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 95: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 96: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 97: spex.types.v1.Effect
+	(*Step)(nil),                 // 98: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 99: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 100: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 101: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7103,154 +7260,156 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	40,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	42,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	43,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	55,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	46,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	56,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	57,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	47,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	48,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	49,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	50,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	51,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	42,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	44,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	45,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	57,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	48,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	58,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	59,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	49,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	50,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	51,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	52,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	53,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	44,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	58,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	59,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	60,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	53,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	54,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	46,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	60,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	61,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	62,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	55,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	56,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	61,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	62,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	63,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	63,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	64,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	65,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	64,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	66,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	46,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	46,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	67,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	68,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	69,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	69,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	69,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	70,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	71,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	68,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	72,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	69,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	69,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	64,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	74,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	75,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	66,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	67,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	68,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	48,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	48,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	69,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	70,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	71,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	71,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	71,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	72,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	73,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	70,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	74,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	71,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	71,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	66,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	76,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	77,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	76,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	78,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	77,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	66,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	79,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	79,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	80,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	32,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	81,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	79,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	68,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	80,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	81,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	81,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	82,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	33,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	83,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	79,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	81,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
 	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	66,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	82,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	64,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	68,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	84,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	66,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	32,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	31,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	33,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	32,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
 	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
 	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
 	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
 	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	36,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	37,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
 	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	37,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	38,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
 	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
 	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	83,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	84,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	85,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	86,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
 	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	32,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	66,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	85,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	29,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	27,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	26,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	25,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	29,  // 92: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	28,  // 93: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	86,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	30,  // 95: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	87,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	66,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	88,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	89,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	66,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	90,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	91,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	92,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	93,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	34,  // 106: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	66,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	35,  // 108: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	65,  // 109: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	39,  // 110: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	38,  // 111: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	94,  // 112: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	24,  // 113: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	32,  // 114: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	38,  // 115: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	33,  // 116: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	78,  // 117: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	95,  // 118: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	41,  // 119: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	79,  // 120: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	64,  // 121: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	66,  // 122: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	32,  // 123: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	82,  // 124: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	45,  // 125: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	96,  // 126: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	64,  // 127: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 128: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	66,  // 129: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	90,  // 130: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	65,  // 131: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	74,  // 132: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 133: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	80,  // 134: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	91,  // 135: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	31,  // 136: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	92,  // 137: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	94,  // 138: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	64,  // 139: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 140: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	64,  // 141: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 142: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	66,  // 143: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	97,  // 144: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	66,  // 145: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	98,  // 146: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 147: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	64,  // 148: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	99,  // 149: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	33,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	68,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	87,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	30,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	28,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	27,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	26,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	25,  // 92: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
+	30,  // 93: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	29,  // 94: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	88,  // 95: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	31,  // 96: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	89,  // 97: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	68,  // 98: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	90,  // 99: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	91,  // 100: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	68,  // 101: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	80,  // 102: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	92,  // 103: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	93,  // 104: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	94,  // 105: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	95,  // 106: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	35,  // 107: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	68,  // 108: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	36,  // 109: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	67,  // 110: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	41,  // 111: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	39,  // 112: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	96,  // 113: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	40,  // 114: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	24,  // 115: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	33,  // 116: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	39,  // 117: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	34,  // 118: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	80,  // 119: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	97,  // 120: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	43,  // 121: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	81,  // 122: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	66,  // 123: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	68,  // 124: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 125: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	84,  // 126: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	47,  // 127: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	98,  // 128: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	66,  // 129: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 130: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	68,  // 131: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	92,  // 132: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	67,  // 133: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	76,  // 134: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 135: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	82,  // 136: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	93,  // 137: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	32,  // 138: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	94,  // 139: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	96,  // 140: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	66,  // 141: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 142: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	66,  // 143: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 144: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	68,  // 145: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	99,  // 146: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	68,  // 147: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	100, // 148: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 149: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	66,  // 150: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	101, // 151: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	152, // [152:152] is the sub-list for method output_type
+	152, // [152:152] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7293,14 +7452,14 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
 	}
-	file_spex_state_v1_snapshot_proto_msgTypes[36].OneofWrappers = []any{}
+	file_spex_state_v1_snapshot_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   54,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

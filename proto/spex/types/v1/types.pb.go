@@ -558,7 +558,8 @@ const (
 	UncheckedReason_UNCHECKED_REASON_OVERFLOW UncheckedReason = 3
 	// The rule reads the last step with an action, and there was none.
 	UncheckedReason_UNCHECKED_REASON_NO_STEP UncheckedReason = 4
-	// Earlier steps are not in the totals: one had no key, or the instance was adopted, resynchronised, mocked or migrated.
+	// Earlier steps are not in the totals: one had no key, or the instance was adopted, resynchronised, mocked or migrated. From
+	// feature level 12 on, text has the cause, as the reason of a PossibleDeviation does.
 	UncheckedReason_UNCHECKED_REASON_NO_TOTALS UncheckedReason = 5
 	// The instance has reached the limit on keys or totals.
 	UncheckedReason_UNCHECKED_REASON_LIMIT UncheckedReason = 6

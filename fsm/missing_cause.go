@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its mark stands for
+// any steps, from the stored step before the cause until the step that has named it.
+
+// markCauses marks the causes for which a held step of a live instance has waited in vain.
+func (m marker) markCauses(rec *record, st heldStep, ids []string) {
+	in := rec.instance()
+	if in == nil || !m.active() || m.level < feature.AllHoles {
+		return
+	}
+	p := m.spec(in.spec)
+	for _, id := range ids {
+		_, isHeld := m.heldBy(rec.key).find(id)
+		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
+		if hasArrived || hasMarkOf(in.missing, id) || in.rules.GetEventClock() {
+			continue
+		}
+		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
+		earliest := until - int64(m.causeTimeout(rec))
+		if millis, dated := requests.TimeOf(id); dated {
+			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
+		}
+		mark := &statev1.MissingStep{
+			Reason: lack.Cause, Request: requestOfCause(id), From: in.quietSince(earliest), Until: until, EventTime: until,
+			Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
+		}
+		if st.cmd.GetEventTime() == 0 || !m.moves(p, in) { // the held step goes to the end
+			mark.Until = m.now
+		}
+		m.excuseBy(rec, p, in.missing.With(mark))
+	}
+}
+
+// quietSince returns the moment after the last kept step before a time, or else that time.
+func (in *instance) quietSince(at int64) int64 {
+	h := &in.history
+	for seq := in.latest(); h.has(seq); seq = h.before(seq) {
+		if happened := h.at(seq).when(seq, 0).NotAfter; happened < at {
+			return happened + 1
+		}
+	}
+	return at
+}
+
+// requestOfCause returns MissingStep.Request for a step whose action is unknown.
+func requestOfCause(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
+
+// hasMarkOf reports whether a mark is for the request with an id.
+func hasMarkOf(marks lack.Steps, id string) bool {
+	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool {
+		return m.Request == requestOfCause(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
+	})
+}
+
+// awaitsCause reports whether markCauses has marked the request with an id.
+func awaitsCause(marks lack.Steps, id string) bool {
+	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool { return m.Reason == lack.Cause && m.Request == requestOfCause(id) })
+}

@@ -1,0 +1,98 @@
+package fsm
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// holes is the rules.Holes of one step. That is a step of the history, or else the next one.
+type holes struct {
+	x       excuser
+	seq     uint64
+	missing lack.Steps
+}
+
+func (x excuser) holesAt(seq uint64) *holes {
+	h := &holes{x: x, seq: seq}
+	if len(x.in.missing) > 0 && x.in.history.has(seq) {
+		h.missing = x.before(seq, x.in.history.at(seq))
+	}
+	return h
+}
+
+// Missing implements rules.Holes.
+func (h *holes) Missing() lack.Steps { return h.missing }
+
+// MayHave implements rules.Holes.
+func (h *holes) MayHave(action string) bool {
+	return slices.Contains(h.x.in.possible.GetActions(), action)
+}
+
+// Since implements rules.Holes.
+func (h *holes) Since(seq uint64) int64 { return h.x.since(seq) }
+
+// Earlier implements rules.Holes. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
+func (h *holes) Earlier(limit int) iter.Seq[*rules.Step] {
+	return func(yield func(*rules.Step) bool) {
+		in := h.x.in
+		seq := in.latest()
+		if in.history.has(h.seq) {
+			seq = in.history.before(h.seq)
+		}
+		for n := 0; n < limit && in.history.has(seq); seq, n = in.history.before(seq), n+1 {
+			kept := in.history.at(seq)
+			st := h.x.seenStep(h.x.p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
+			st.Unplaced = st.Unplaced || seq <= in.migrated
+			if !yield(&st) {
+				return
+			}
+		}
+	}
+}
+
+// tellOfHoles gives a step what its rules need to know about the steps that they have not seen.
+func (x excuser) tellOfHoles(st *rules.Step) {
+	in := x.in
+	if x.entry.level < feature.Bounds {
+		if len(in.missing) > 0 && in.history.has(st.Seq) {
+			st.Lacks = x.lacksAsReleased(st.Seq)
+		}
+		return
+	}
+	st.Bounds, st.Origin = true, in.whyUnseen()
+	if in.hasHoles() {
+		st.Holes = x.holesAt(st.Seq)
+	}
+}
+
+func (in *instance) hasHoles() bool { return len(in.missing) > 0 || rules.HasUnseen(in.rules) }
+
+// whyUnseen returns rules.Step.Origin.
+func (in *instance) whyUnseen() string {
+	switch {
+	case in.adopted:
+		return lack.Adoption
+	case in.migrated > 0:
+		return lack.Migration
+	}
+	return ""
+}
+
+// explains reports whether the missing steps could explain the finding of a rule of a version, at a step of the history. Unless by is
+// nil, that mark must have a part in it.
+func (x excuser) explains(version *specState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
+	if x.entry.level < feature.Bounds {
+		return version.ruleSet.ExplainedAsReleased(f, x.lacksAsReleased(seq))
+	}
+	h, state := x.holesAt(seq), x.in.rules
+	if version != x.p && rules.HasUnseen(state) { // its rules have other positions
+		state = version.ruleSet.Unknown()
+	}
+	return version.ruleSet.Explained(f, state, h, h.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
+}

@@ -1,0 +1,41 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
+// negative amount, or an earlier feature level has judged the steps.
+
+// isStanding reports whether a finding is held against its instance.
+func isStanding(f *typesv1.Finding) bool { return f.Kind != rules.Unchecked && !f.Withdrawn }
+
+// losesAFinding reports whether the replay of the instance as it is excuses what the history holds against it.
+func (o *orderSearch) losesAFinding() bool {
+	was, again := o.rec.live, o.old.rec.live
+	isLost := func(f *typesv1.Finding) bool { return isStanding(f) && again.storedFinding(faultOf(f)) == nil }
+	for seq := range was.stepsAfter(o.base) {
+		a, b := was.history.at(seq), again.history.at(seq)
+		if o.p.forbids(a) && b.excused() || slices.ContainsFunc(a.findings.List(), isLost) {
+			return true
+		}
+	}
+	return false
+}
+
+// followHistory gives the replay of the instance as it is the broken rules of the history. Those were counted, so a revision counts the
+// difference from them.
+func (o *orderSearch) followHistory() {
+	was := o.rec.live
+	o.old.findings = slices.DeleteFunc(o.old.findings, func(f noted) bool { return f.Kind == rules.Broken })
+	for seq := range was.stepsAfter(o.base) {
+		for _, f := range was.history.at(seq).findings.List() {
+			if f.Kind == rules.Broken && isStanding(f) && !f.ExistingRows {
+				o.old.findings = append(o.old.findings, noted{Finding: f, fault: faultOf(f)})
+			}
+		}
+	}
+}

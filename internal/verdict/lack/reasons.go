@@ -1,0 +1,70 @@
+package lack
+
+// Why a step is missing. The values are stored, and users see them.
+const (
+	Refused = "refused"
+	Dropped = "dropped"
+	Skipped = "skipped"
+	TooLate = "too_late"
+	Lost    = "lost"
+	Cause   = "cause"
+	Restore = "restore"
+)
+
+// Why rules have not seen a step, although no mark stands for it. The values are stored, and users see them.
+const (
+	Adoption  = "adoption"
+	Gap       = "gap"
+	Missed    = "missed"
+	NoKey     = "no_key"
+	NoAction  = "no_action"
+	Repeated  = "maybe_repeated"
+	Mock      = "mock"
+	Migration = "migration"
+	Rows      = "rows"
+	Unseen    = "unseen"
+)
+
+const (
+	sendAgain = "send the missing step again"
+	sendRows  = "send the instance's existing rows, as 'spex ingest --read-again' does for PostgreSQL"
+)
+
+var words = map[string]struct{ why, cure string }{
+	Refused: {"was refused", sendAgain},
+	Dropped: {"was dropped by its client", sendAgain},
+	Skipped: {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
+	TooLate: {"came too late to take its place", "send steps sooner, each with an event time, for 'model: specification'"},
+	Lost:    {"was lost", sendAgain},
+	Cause:   {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},
+	Restore: {"may have been lost in a restore", "compare the history with your own records"},
+	Adoption: {
+		"may have happened before the instance was adopted",
+		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, send its existing rows",
+	},
+	Gap:       {"may have happened in a gap of its source", sendRows},
+	Missed:    {"was left out between two records", "report each change of state"},
+	NoKey:     {"had no key", "send the fields of 'per' and 'for_every' with each step that the rule counts"},
+	NoAction:  {"named only its state, to which several actions lead", "send the action of each step"},
+	Repeated:  {"was dropped as a possible duplicate", sendRows},
+	Mock:      {"may have happened before the instance was mocked", "begin the instance, and send its steps"},
+	Migration: {"was not in the history when the instance was migrated", sendRows},
+	Rows:      {"may be among existing rows that have not all arrived", "let ingest finish reading the rows"},
+	Unseen:    {"is not in the history", sendRows},
+}
+
+// IsReason reports whether a text is one of the reasons.
+func IsReason(text string) bool { return words[text].why != "" }
+
+// Why says for a reason what became of the step, as the end of the sentence "a step ...".
+func Why(reason string) string { return words[known(reason)].why }
+
+// Cure says what to do about a reason, as the end of a sentence.
+func Cure(reason string) string { return words[known(reason)].cure }
+
+func known(reason string) string {
+	if !IsReason(reason) {
+		return Lost
+	}
+	return reason
+}
