@@ -93,14 +93,11 @@ func HasDeadlines(def *typesv1.Specification) bool {
 func fieldsOfRules(def *typesv1.Specification) (ofCase, ofEvent map[string]bool) {
 	ofCase, ofEvent = map[string]bool{}, map[string]bool{}
 	for _, r := range def.GetRules() {
-		for _, in := range rules.Instructions(r.GetProgram()) {
-			if in.GetOp() == "meta" {
-				ofCase[in.GetField()] = true
-			} else {
-				ofEvent[in.GetField()] = true
-			}
+		needs := rules.NeedsOf(r)
+		for _, name := range needs.Meta {
+			ofCase[name] = true
 		}
-		for _, name := range slices.Concat(r.GetPer(), r.GetForEvery()) {
+		for _, name := range slices.Concat(needs.Fields, needs.Keys) {
 			ofEvent[name] = true
 		}
 	}
@@ -121,9 +118,9 @@ func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
 
 // literalsBeside returns the constants in the rules that read a field.
 func literalsBeside(def *typesv1.Specification, field string) (literals []string) {
-	reads := func(in *typesv1.Instruction) bool { return in.GetField() == field }
 	for _, r := range def.GetRules() {
-		if !slices.ContainsFunc(rules.Instructions(r.GetProgram()), reads) {
+		needs := rules.NeedsOf(r)
+		if !slices.Contains(needs.Fields, field) && !slices.Contains(needs.Meta, field) {
 			continue
 		}
 		for _, in := range rules.Instructions(r.GetProgram()) {

@@ -114,9 +114,7 @@ func (r *Reading) ReadsTimes() bool { return r.readsTimes }
 
 // readsTimes reports whether a rule or a timeout depends on when events happened.
 func readsTimes(def *typesv1.Specification) bool {
-	isTime := func(in *typesv1.Instruction) bool { return in.GetOp() == "time" || in.GetOp() == "last_time" }
-	hasTime := func(r *typesv1.Rule) bool { return slices.ContainsFunc(rules.Instructions(r.GetProgram()), isTime) }
-	return HasDeadlines(def) || slices.ContainsFunc(def.GetRules(), hasTime)
+	return HasTimeouts(def) || slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return rules.NeedsOf(r).Times })
 }
 
 // withRival returns a case as a rival has it. differs is false if that cannot change a result.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -22,7 +23,7 @@ func joinRules(both *spec.Specification, ends []*version) (suspended []string) {
 		r, ok := p.join()
 		var left []string
 		for _, action := range union(p.rule.Actions, p.twin.GetActions()) {
-			needsState := vague[action] && (reads(p.rule, "state") || reads(p.twin, "state"))
+			needsState := vague[action] && (rules.NeedsOf(p.rule).State || rules.NeedsOf(p.twin).State)
 			if needsState || !p.checks(action) {
 				left = append(left, action)
 			}
@@ -99,7 +100,8 @@ func (p pair) join() (r spec.Rule, ok bool) {
 	switch {
 	case countsWhatLacks(a, p.other) && !countsAllOf(a, b), countsWhatLacks(b, p.own) && !countsAllOf(b, a):
 		return r, false
-	case !slices.Equal(previousFields(a), previousFields(b)): // the code of one version may change such a field without reporting it
+	case !slices.Equal(union(rules.NeedsOf(a).Previous), union(rules.NeedsOf(b).Previous)):
+		// The code of one version may change such a field without reporting it.
 		return r, false
 	case b == nil && len(a.Expect) > 0:
 		// The code of the other version may go on with the instance, and do so by an action of its own.
@@ -122,28 +124,17 @@ func (p pair) join() (r spec.Rule, ok bool) {
 // countsWhatLacks reports whether a rule depends on earlier steps that the code of a version does not take, other than those that
 // the rule checks itself.
 func countsWhatLacks(r *typesv1.Rule, v *version) bool {
-	return slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool {
-		return in.Action != "" && v.lacks(in.Action) && !slices.Contains(r.Actions, in.Action)
+	return slices.ContainsFunc(rules.NeedsOf(r).Totals, func(action string) bool {
+		return v.lacks(action) && !slices.Contains(r.Actions, action)
 	})
-}
-
-// previousFields returns the fields whose previous values a rule reads. The rule may be nil.
-func previousFields(r *typesv1.Rule) (fields []string) {
-	for _, in := range r.GetProgram() {
-		if in.Op == "previous" {
-			fields = append(fields, in.Field)
-		}
-	}
-	return union(fields)
 }
 
 // countsAllOf reports whether a condition reads every action that its twin reads. It then sees all steps that matter, whichever code
 // has taken them. twin may be nil.
 func countsAllOf(r, twin *typesv1.Rule) bool {
-	unread := func(theirs *typesv1.Instruction) bool {
-		return theirs.Action != "" && !slices.ContainsFunc(r.Program, func(in *typesv1.Instruction) bool { return in.Action == theirs.Action })
-	}
-	return twin.GetRequire() != "" && !slices.ContainsFunc(twin.Program, unread)
+	read := rules.NeedsOf(r).Totals
+	unread := func(action string) bool { return !slices.Contains(read, action) }
+	return twin.GetRequire() != "" && !slices.ContainsFunc(rules.NeedsOf(twin).Totals, unread)
 }
 
 // extend returns a copy of a list, with the further names that it lacks. It keeps the order, by which rules are compared.
