@@ -174,14 +174,14 @@ func (d *declared) unknownFields(steps []*Step) (misfits []string) {
 		}
 	}
 	for _, rule := range d.GetRules() {
-		for _, in := range rules.Instructions(rule.GetProgram()) {
-			if in.GetOp() == "meta" {
-				need(rule, "meta."+in.GetField())
-			} else if in.GetField() != "" {
-				need(rule, "data."+in.GetField())
-			}
+		needs := rules.NeedsOf(rule)
+		for _, name := range needs.Fields {
+			need(rule, "data."+name)
 		}
-		for _, name := range slices.Concat(rule.GetPer(), rule.GetForEvery()) {
+		for _, name := range needs.Meta {
+			need(rule, "meta."+name)
+		}
+		for _, name := range needs.Keys {
 			if !given["meta."+name] {
 				need(rule, "data."+name)
 			}
