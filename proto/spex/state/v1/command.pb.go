@@ -3865,6 +3865,8 @@ type SpecificationContent struct {
 	FirstVersion uint64 `protobuf:"varint,140,opt,name=first_version,json=firstVersion,proto3" json:"first_version,omitempty"`
 	// Follows from the specification. The node that installs the specification computes it.
 	FrontierTable *FrontierTable `protobuf:"bytes,60,opt,name=frontier_table,json=frontierTable,proto3" json:"frontier_table,omitempty"`
+	// From feature level 12 on. A version that is installed already takes it too.
+	EndedRollout  *EndedRollout `protobuf:"bytes,1200,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3927,6 +3929,76 @@ func (x *SpecificationContent) GetFrontierTable() *FrontierTable {
 	return nil
 }
 
+func (x *SpecificationContent) GetEndedRollout() *EndedRollout {
+	if x != nil {
+		return x.EndedRollout
+	}
+	return nil
+}
+
+// EndedRollout is the rollout before a version, whose steps may still arrive.
+type EndedRollout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version that has allowed both ways, without the two definitions in it.
+	Bridge *v1.Specification `protobuf:"bytes,1,opt,name=bridge,proto3" json:"bridge,omitempty"`
+	// In Unix nanoseconds.
+	Began         int64 `protobuf:"varint,2,opt,name=began,proto3" json:"began,omitempty"`
+	Ended         int64 `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndedRollout) Reset() {
+	*x = EndedRollout{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndedRollout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndedRollout) ProtoMessage() {}
+
+func (x *EndedRollout) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndedRollout.ProtoReflect.Descriptor instead.
+func (*EndedRollout) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *EndedRollout) GetBridge() *v1.Specification {
+	if x != nil {
+		return x.Bridge
+	}
+	return nil
+}
+
+func (x *EndedRollout) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *EndedRollout) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
 // FrontierTable is the smallest system that is branching bisimilar to a
 // specification. A shard uses it to follow instances that are off the model.
 type FrontierTable struct {
@@ -3942,7 +4014,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +4026,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +4039,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -4004,7 +4076,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4016,7 +4088,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4029,7 +4101,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -4063,7 +4135,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4147,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4160,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -4131,7 +4203,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4215,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4228,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -4188,7 +4260,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4272,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4285,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -4257,7 +4329,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4341,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4354,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -4321,7 +4393,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4405,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4418,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -4373,7 +4445,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4457,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4470,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -4422,7 +4494,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4506,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4519,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -4492,7 +4564,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4504,7 +4576,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4517,7 +4589,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -4583,7 +4655,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4667,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4680,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -4707,7 +4779,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4791,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4804,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -4800,7 +4872,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4884,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +4897,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -4888,7 +4960,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4900,7 +4972,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +4985,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -4935,7 +5007,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5019,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5032,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -5000,7 +5072,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5084,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5097,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Node) GetId() string {
@@ -5089,7 +5161,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5173,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5186,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -5147,7 +5219,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5231,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5244,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -5191,7 +5263,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5275,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5288,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -5237,7 +5309,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5249,7 +5321,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5262,7 +5334,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -5290,7 +5362,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5374,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5387,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -5336,7 +5408,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5420,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5433,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -5390,7 +5462,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5474,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5487,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -5446,7 +5518,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5530,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5543,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -5507,7 +5579,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5519,7 +5591,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5532,7 +5604,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -5567,7 +5639,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5651,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5664,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -5617,7 +5689,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5629,7 +5701,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5642,7 +5714,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -5681,7 +5753,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +5765,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +5778,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -5747,7 +5819,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +5831,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +5844,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -5802,7 +5874,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5814,7 +5886,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5827,7 +5899,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -5871,7 +5943,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5883,7 +5955,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5896,7 +5968,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -5967,7 +6039,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6051,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6064,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -6051,7 +6123,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6063,7 +6135,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6076,7 +6148,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -6118,7 +6190,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6202,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6215,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -6171,7 +6243,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6255,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6268,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -6247,7 +6319,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6259,7 +6331,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6272,7 +6344,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -6312,7 +6384,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6324,7 +6396,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6337,7 +6409,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -6387,7 +6459,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6471,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6484,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -6443,7 +6515,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6455,7 +6527,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6468,7 +6540,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -6511,7 +6583,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6523,7 +6595,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6536,7 +6608,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Token) GetId() string {
@@ -6598,7 +6670,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6610,7 +6682,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6623,7 +6695,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -6642,7 +6714,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6654,7 +6726,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6667,7 +6739,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -6693,7 +6765,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6705,7 +6777,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6718,7 +6790,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Change) GetTime() int64 {
@@ -6797,7 +6869,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +6881,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +6894,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -6900,7 +6972,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6912,7 +6984,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6925,7 +6997,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -6955,7 +7027,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7039,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7052,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -7010,7 +7082,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7094,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7107,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -7073,7 +7145,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7085,7 +7157,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7098,7 +7170,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Note) GetName() string {
@@ -7138,7 +7210,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7150,7 +7222,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7163,7 +7235,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -7205,7 +7277,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7217,7 +7289,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7230,7 +7302,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -7257,7 +7329,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7341,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7354,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -7314,7 +7386,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7398,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7339,7 +7411,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -7721,12 +7793,17 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\ffrom_version\x18\x02 \x01(\x04R\vfromVersion\x12D\n" +
 	"\vtransitions\x18\x03 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\x12\x1a\n" +
 	"\bcomplete\x18F \x01(\bR\bcomplete\x126\n" +
-	"\baccepted\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\baccepted\"\xf8\x01\n" +
+	"\baccepted\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\baccepted\"\xbb\x02\n" +
 	"\x14SpecificationContent\x12B\n" +
 	"\rspecification\x18\x01 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x121\n" +
 	"\x05model\x18\x02 \x01(\v2\x1b.spex.state.v1.ModelContentR\x05model\x12$\n" +
 	"\rfirst_version\x18\x8c\x01 \x01(\x04R\ffirstVersion\x12C\n" +
-	"\x0efrontier_table\x18< \x01(\v2\x1c.spex.state.v1.FrontierTableR\rfrontierTable\"u\n" +
+	"\x0efrontier_table\x18< \x01(\v2\x1c.spex.state.v1.FrontierTableR\rfrontierTable\x12A\n" +
+	"\rended_rollout\x18\xb0\t \x01(\v2\x1b.spex.state.v1.EndedRolloutR\fendedRollout\"p\n" +
+	"\fEndedRollout\x124\n" +
+	"\x06bridge\x18\x01 \x01(\v2\x1c.spex.types.v1.SpecificationR\x06bridge\x12\x14\n" +
+	"\x05began\x18\x02 \x01(\x03R\x05began\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\x03R\x05ended\"u\n" +
 	"\rFrontierTable\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\rR\x05start\x124\n" +
@@ -8028,7 +8105,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -8067,128 +8144,129 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*VersionedTransition)(nil),    // 34: spex.state.v1.VersionedTransition
 	(*ModelContent)(nil),           // 35: spex.state.v1.ModelContent
 	(*SpecificationContent)(nil),   // 36: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 37: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 38: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 39: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 40: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 41: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 42: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 43: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 44: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 45: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 46: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 47: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 48: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 49: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 50: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 51: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 52: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 53: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 54: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 55: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 56: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 57: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 58: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 59: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 60: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 61: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 62: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 63: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 64: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 65: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 66: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 67: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 68: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 69: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 70: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 71: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 72: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 73: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 74: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 75: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 76: spex.state.v1.Token
-	(*PutToken)(nil),               // 77: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 78: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 79: spex.state.v1.Change
-	(*Restore)(nil),                // 80: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 81: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 82: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 83: spex.state.v1.Backup
-	(*Note)(nil),                   // 84: spex.state.v1.Note
-	(*Erasure)(nil),                // 85: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 86: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 87: spex.state.v1.SetShards
-	(*Split)(nil),                  // 88: spex.state.v1.Split
-	nil,                            // 89: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 90: spex.state.v1.MockInstance.MetaEntry
-	(v1.Reason)(0),                 // 91: spex.types.v1.Reason
-	(*v1.Position)(nil),            // 92: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 93: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 94: spex.types.v1.Once
-	(*v1.Judgement)(nil),           // 95: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 96: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 97: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 98: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 99: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 100: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 101: spex.types.v1.Grant
+	(*EndedRollout)(nil),           // 37: spex.state.v1.EndedRollout
+	(*FrontierTable)(nil),          // 38: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 39: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 40: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 41: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 42: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 43: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 44: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 45: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 46: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 47: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 48: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 49: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 50: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 51: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 52: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 53: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 54: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 55: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 56: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 57: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 58: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 59: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 60: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 61: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 62: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 63: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 64: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 65: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 66: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 67: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 68: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 69: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 70: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 71: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 72: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 73: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 74: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 75: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 76: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 77: spex.state.v1.Token
+	(*PutToken)(nil),               // 78: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 79: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 80: spex.state.v1.Change
+	(*Restore)(nil),                // 81: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 82: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 83: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 84: spex.state.v1.Backup
+	(*Note)(nil),                   // 85: spex.state.v1.Note
+	(*Erasure)(nil),                // 86: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 87: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 88: spex.state.v1.SetShards
+	(*Split)(nil),                  // 89: spex.state.v1.Split
+	nil,                            // 90: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 91: spex.state.v1.MockInstance.MetaEntry
+	(v1.Reason)(0),                 // 92: spex.types.v1.Reason
+	(*v1.Position)(nil),            // 93: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 94: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 95: spex.types.v1.Once
+	(*v1.Judgement)(nil),           // 96: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 97: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 98: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 99: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 100: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 101: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 102: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
 	17,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
 	18,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	82,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	85,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	83,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	86,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
 	21,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
 	22,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
 	29,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
 	32,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	39,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	40,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	41,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	44,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	40,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	41,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	42,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	45,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
 	27,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
 	30,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
 	31,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	42,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	43,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	43,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	44,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
 	26,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	80,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	81,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
 	15,  // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	88,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	89,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
 	7,   // 22: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
 	6,   // 23: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
-	47,  // 24: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	54,  // 25: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	55,  // 26: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	61,  // 27: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	65,  // 28: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	66,  // 29: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	71,  // 30: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	73,  // 31: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	75,  // 32: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	68,  // 33: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	69,  // 34: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	70,  // 35: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	49,  // 36: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	50,  // 37: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	56,  // 38: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	57,  // 39: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	58,  // 40: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	59,  // 41: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	60,  // 42: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	62,  // 43: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	63,  // 44: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	72,  // 45: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	77,  // 46: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	78,  // 47: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	80,  // 48: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	81,  // 49: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	83,  // 50: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	84,  // 51: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	87,  // 52: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	88,  // 53: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	88,  // 54: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	48,  // 24: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	55,  // 25: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	56,  // 26: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	62,  // 27: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	66,  // 28: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	67,  // 29: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	72,  // 30: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	74,  // 31: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	76,  // 32: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	69,  // 33: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	70,  // 34: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	71,  // 35: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	50,  // 36: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	51,  // 37: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	57,  // 38: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	58,  // 39: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	59,  // 40: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	60,  // 41: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	61,  // 42: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	63,  // 43: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	64,  // 44: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	73,  // 45: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	78,  // 46: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	79,  // 47: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	81,  // 48: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	82,  // 49: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	84,  // 50: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	85,  // 51: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	88,  // 52: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	89,  // 53: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	89,  // 54: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
 	33,  // 55: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
 	12,  // 56: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
 	5,   // 57: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
@@ -8196,7 +8274,7 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	10,  // 59: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
 	10,  // 60: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
 	22,  // 61: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
-	91,  // 62: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
+	92,  // 62: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
 	8,   // 63: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
 	9,   // 64: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
 	13,  // 65: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
@@ -8204,88 +8282,90 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	33,  // 67: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
 	16,  // 68: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
 	20,  // 69: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	89,  // 70: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	90,  // 70: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
 	20,  // 71: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
 	23,  // 72: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
 	2,   // 73: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	92,  // 74: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	92,  // 75: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	93,  // 76: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	93,  // 74: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	93,  // 75: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	94,  // 76: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
 	24,  // 77: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	94,  // 78: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	95,  // 78: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
 	25,  // 79: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
 	20,  // 80: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
 	20,  // 81: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	90,  // 82: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	91,  // 82: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
 	20,  // 83: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
 	28,  // 84: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	95,  // 85: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	96,  // 85: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
 	28,  // 86: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
 	28,  // 87: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
 	20,  // 88: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	96,  // 89: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	97,  // 89: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
 	34,  // 90: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	96,  // 91: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	97,  // 92: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	97,  // 91: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	98,  // 92: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
 	35,  // 93: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	37,  // 94: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	38,  // 95: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	33,  // 96: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 97: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	98,  // 98: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 99: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 100: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	33,  // 101: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 102: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 103: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 104: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 105: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	46,  // 106: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	99,  // 107: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	28,  // 108: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	52,  // 109: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	53,  // 110: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	51,  // 111: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	48,  // 112: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	33,  // 113: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 114: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 115: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	19,  // 116: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	19,  // 117: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	97,  // 118: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	96,  // 119: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	96,  // 120: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	19,  // 121: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	96,  // 122: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	96,  // 123: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	96,  // 124: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	33,  // 125: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 126: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 127: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 128: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 129: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 130: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 131: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 132: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 133: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	45,  // 134: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	74,  // 135: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	33,  // 136: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	33,  // 137: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 138: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 139: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	100, // 140: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	101, // 141: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	76,  // 142: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 143: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	48,  // 144: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	19,  // 145: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	86,  // 146: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	38,  // 94: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	37,  // 95: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	98,  // 96: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
+	39,  // 97: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	33,  // 98: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 99: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	99,  // 100: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 101: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 102: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	33,  // 103: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	99,  // 104: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 105: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 106: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 107: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	47,  // 108: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	100, // 109: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	28,  // 110: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	53,  // 111: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	54,  // 112: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	52,  // 113: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	49,  // 114: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	33,  // 115: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 116: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 117: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	19,  // 118: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	19,  // 119: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	98,  // 120: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	97,  // 121: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	97,  // 122: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	19,  // 123: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	97,  // 124: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	97,  // 125: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	97,  // 126: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	33,  // 127: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 128: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 129: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 130: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 131: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 132: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	99,  // 133: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 134: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 135: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	46,  // 136: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	75,  // 137: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	33,  // 138: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	33,  // 139: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 140: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 141: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	101, // 142: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	102, // 143: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	77,  // 144: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 145: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	49,  // 146: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	19,  // 147: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	87,  // 148: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	149, // [149:149] is the sub-list for method output_type
+	149, // [149:149] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -8358,15 +8438,15 @@ func file_spex_state_v1_command_proto_init() {
 		(*Payload_UploadId)(nil),
 	}
 	file_spex_state_v1_command_proto_msgTypes[19].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[46].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[57].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[58].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   88,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

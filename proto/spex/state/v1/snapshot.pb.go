@@ -1370,6 +1370,8 @@ type SpecRecord struct {
 	RuleCounts []*v1.RuleCounts `protobuf:"bytes,500,rep,name=rule_counts,json=ruleCounts,proto3" json:"rule_counts,omitempty"`
 	// The version was stored before event times decided the order, and has never been at feature level 10.
 	PredatesOrder bool `protobuf:"varint,800,opt,name=predates_order,json=predatesOrder,proto3" json:"predates_order,omitempty"`
+	// From feature level 12 on.
+	EndedRollout  *EndedRollout `protobuf:"bytes,1200,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1479,6 +1481,13 @@ func (x *SpecRecord) GetPredatesOrder() bool {
 		return x.PredatesOrder
 	}
 	return false
+}
+
+func (x *SpecRecord) GetEndedRollout() *EndedRollout {
+	if x != nil {
+		return x.EndedRollout
+	}
+	return nil
 }
 
 // OverflowRecord counts the steps of the deviations that had to make room for others.
@@ -6465,7 +6474,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xa2\x04\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xe5\x04\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -6480,7 +6489,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\x12;\n" +
 	"\vrule_counts\x18\xf4\x03 \x03(\v2\x19.spex.types.v1.RuleCountsR\n" +
 	"ruleCounts\x12&\n" +
-	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\"\x9e\x01\n" +
+	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\x12A\n" +
+	"\rended_rollout\x18\xb0\t \x01(\v2\x1b.spex.state.v1.EndedRolloutR\fendedRollout\"\x9e\x01\n" +
 	"\x0eOverflowRecord\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
@@ -7071,29 +7081,30 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(v1.ModelMode)(0),            // 74: spex.types.v1.ModelMode
 	(*FrontierTable)(nil),        // 75: spex.state.v1.FrontierTable
 	(*v1.RuleCounts)(nil),        // 76: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil),  // 77: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 78: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 79: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 80: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 81: spex.types.v1.Consequences
-	(*Key)(nil),                  // 82: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 83: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 84: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 85: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 86: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 87: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 88: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 89: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 90: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 91: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 92: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 93: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 94: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 95: spex.types.v1.Effect
-	(*Step)(nil),                 // 96: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 97: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 98: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 99: spex.state.v1.Erasure
+	(*EndedRollout)(nil),         // 77: spex.state.v1.EndedRollout
+	(*VersionedTransition)(nil),  // 78: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 79: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 80: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 81: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 82: spex.types.v1.Consequences
+	(*Key)(nil),                  // 83: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 84: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 85: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 86: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 87: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 88: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 89: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 90: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 91: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 92: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 93: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 94: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 95: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 96: spex.types.v1.Effect
+	(*Step)(nil),                 // 97: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 98: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 99: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 100: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7150,107 +7161,108 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	75,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
 	76,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	77,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	66,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	79,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	79,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	80,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	32,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	81,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	79,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	66,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	82,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	64,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	32,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	31,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	36,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	37,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
-	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	83,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	84,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	32,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	66,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	85,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	29,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	27,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	26,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	25,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	29,  // 92: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	28,  // 93: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	86,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	30,  // 95: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	87,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	66,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	88,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	89,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	66,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	90,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	91,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	92,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	93,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	34,  // 106: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	66,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	35,  // 108: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	65,  // 109: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	39,  // 110: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	38,  // 111: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	94,  // 112: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	24,  // 113: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	32,  // 114: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	38,  // 115: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	33,  // 116: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	78,  // 117: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	95,  // 118: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	41,  // 119: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	79,  // 120: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	64,  // 121: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	66,  // 122: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	32,  // 123: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	82,  // 124: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	45,  // 125: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	96,  // 126: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	64,  // 127: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 128: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	66,  // 129: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	90,  // 130: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	65,  // 131: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	74,  // 132: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 133: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	80,  // 134: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	91,  // 135: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	31,  // 136: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	92,  // 137: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	94,  // 138: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	64,  // 139: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 140: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	64,  // 141: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 142: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	66,  // 143: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	97,  // 144: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	66,  // 145: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	98,  // 146: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 147: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	64,  // 148: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	99,  // 149: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	77,  // 54: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	0,   // 55: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	78,  // 56: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	66,  // 57: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	79,  // 58: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	80,  // 59: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	80,  // 60: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	81,  // 61: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	32,  // 62: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	82,  // 63: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 64: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	80,  // 65: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	12,  // 66: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	66,  // 67: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	83,  // 68: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	64,  // 69: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 70: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	32,  // 71: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	31,  // 72: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	24,  // 73: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	23,  // 74: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	20,  // 75: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	19,  // 76: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	36,  // 77: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	15,  // 78: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	37,  // 79: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	16,  // 80: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	17,  // 81: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	84,  // 82: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	85,  // 83: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	21,  // 84: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	20,  // 85: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	32,  // 86: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	66,  // 87: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	86,  // 88: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	29,  // 89: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	27,  // 90: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	26,  // 91: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	25,  // 92: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	29,  // 93: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	28,  // 94: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	87,  // 95: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	30,  // 96: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	88,  // 97: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	66,  // 98: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	89,  // 99: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	90,  // 100: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	66,  // 101: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	79,  // 102: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	91,  // 103: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	92,  // 104: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	93,  // 105: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	94,  // 106: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	34,  // 107: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	66,  // 108: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	35,  // 109: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	65,  // 110: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	39,  // 111: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	38,  // 112: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	95,  // 113: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	24,  // 114: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	32,  // 115: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	38,  // 116: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	33,  // 117: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	79,  // 118: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	96,  // 119: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	41,  // 120: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	80,  // 121: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	64,  // 122: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	66,  // 123: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	32,  // 124: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	83,  // 125: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	45,  // 126: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	97,  // 127: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	64,  // 128: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	80,  // 129: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	66,  // 130: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	91,  // 131: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	65,  // 132: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	74,  // 133: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	32,  // 134: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	81,  // 135: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	92,  // 136: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	31,  // 137: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	93,  // 138: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	95,  // 139: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	64,  // 140: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	73,  // 141: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	64,  // 142: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 143: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	66,  // 144: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	98,  // 145: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	66,  // 146: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	99,  // 147: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 148: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	64,  // 149: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	100, // 150: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	151, // [151:151] is the sub-list for method output_type
+	151, // [151:151] is the sub-list for method input_type
+	151, // [151:151] is the sub-list for extension type_name
+	151, // [151:151] is the sub-list for extension extendee
+	0,   // [0:151] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
