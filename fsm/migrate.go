@@ -222,6 +222,7 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
+		OtherCode:   s.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
 		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]

@@ -24,7 +24,7 @@ func (w *stepWay) claimsBeginning(req *request) bool {
 // beginning at once, and that step still needs a place.
 func (w *stepWay) judgeAsBeginning(req *request) judgedStep {
 	o := w.cmd.GetObservation()
-	first, continues := w.p.firstJudged(w.cmd, "")
+	first, continues := w.wayOfRequest(w.p, w.in, req).firstJudged(w.cmd, "")
 	begin := step{t: &first.t, time: w.now, given: req.withoutData(), evidence: req.evidence}
 	begin.mark(guessed, o.GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {

@@ -179,7 +179,7 @@ func (e evidence) of(st planned, own bool) evidence {
 
 // askedStep returns a step that has only what its request says; see step.asked.
 func (s *judge) askedStep(p *specState, in *instance, c *statev1.Step, req *request) step {
-	t := s.askedBy(p, in.state, c)
+	t := s.askedBy(s.wayOfRequest(p, in, req), in.state, c)
 	t.From = c.GetObservation().GetFromState()
 	st := step{t: &t, time: s.entry.now, given: req.given, evidence: req.evidence}
 	st.mark(namedState, t.To != "")

@@ -174,7 +174,7 @@ func (q *inquiry) inAnyOrder(f fault, i int) bool {
 	if q.races == 0 || q.besideMarks() {
 		return q.races == 0
 	}
-	st, table := q.steps[i].step, q.p.table()
+	st, table := q.steps[i].step, q.p.wayAt(q.in, q.steps[i].step).table()
 	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.p.accepted.Len() == 0 {
 		return true
 	}

@@ -157,7 +157,7 @@ func (st *step) isDerived() bool { return st.kind != stepReported || st.is(named
 
 // moves reports whether a step may change the state, at its place or at another one.
 func (r *recent) moves(i int) bool {
-	st, table := r.steps[i].step, r.p.table()
+	st, table := r.steps[i].step, r.p.wayAt(r.in, r.steps[i].step).table()
 	if st.isDerived() || st.t.From != st.t.To || st.is(namedState) || table.Moves(st.t.Action) {
 		return true
 	}

@@ -246,7 +246,7 @@ func (x *replayer) take(e *event) {
 
 	kept := *in.history.at(e.seq)
 	var room [2]planned
-	steps, err := s.planAgain(room[:0], x.rec.key, x.p, in.state, &kept)
+	steps, err := s.planAgain(room[:0], x.rec.key, x.p.wayOfNext(in, &kept), in.state, &kept)
 	if err != nil {
 		x.refused, x.stuck = err, e.seq
 		return

@@ -31,7 +31,7 @@ func (w *stepWay) dropOrExcuse(req *request, near bool) judgedStep {
 		w.noticeLate(p, rec, c, req)
 		return noStep(effectUnchanged)
 	}
-	steps, err := w.planSteps(nil, rec.key, p, w.in.state, c)
+	steps, err := w.planSteps(nil, rec.key, w.wayOfRequest(p, w.in, req), w.in.state, c)
 	switch {
 	case req.overtaken, err != nil, w.tooOldFor(rec, c), len(steps) > 1:
 		return w.dropLate(req)
@@ -60,14 +60,14 @@ func (p *specState) unplacedEvidence(e evidence) evidence {
 
 // fitsAtEnd reports whether a step that cannot take its place is no deviation after the latest step, or is one in any order.
 func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request, near bool) bool {
-	t := plan.t
+	t, table := plan.t, s.wayOfRequest(p, in, req).table()
 	if t.Action == spec.Internal && !s.looksUp(p) {
 		return true
 	}
-	if plan.kind == stepReported && t.Action != spec.Internal && !p.table().HasAction(t.Action) {
+	if plan.kind == stepReported && t.Action != spec.Internal && !table.HasAction(t.Action) {
 		return true
 	}
-	_, forbidden := p.table().Find(t)
+	_, forbidden := table.Find(t)
 	learns := near && s.learns(p) && !s.looksUp(p)
 	if forbidden != "" && p.find(t) == nil && !learns {
 		return false
@@ -87,7 +87,8 @@ func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request
 // open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
 func (w *stepWay) misleadsAtEnd(t model.Transition, req *request) bool {
 	in, p := w.in, w.p
-	if !p.table().HasAction(t.Action) {
+	table := w.wayOfRequest(p, in, req).table()
+	if !table.HasAction(t.Action) {
 		return false
 	}
 	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
@@ -95,10 +96,10 @@ func (w *stepWay) misleadsAtEnd(t model.Transition, req *request) bool {
 			return true
 		}
 	}
-	_, forbidden := p.table().Find(t)
+	_, forbidden := table.Find(t)
 	stays := t.From == t.To && forbidden == ""
-	if !p.table().HasState(t.From) { // a model may have several states for one of the specification
-		stays = t.From == t.To || !p.table().Moves(t.Action)
+	if !table.HasState(t.From) { // a model may have several states for one of the specification
+		stays = t.From == t.To || !table.Moves(t.Action)
 	}
 	if stays {
 		return false

@@ -194,6 +194,9 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		if err := checkReadable(c.GetSpecification()); err != nil {
 			return err
 		}
+		if err := checkReadable(c.GetEndedRollout().GetBridge()); err != nil {
+			return err
+		}
 		if c.GetDroppedAt() != 0 {
 			b.spec = nil
 			b.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
@@ -208,6 +211,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
 		b.spec.overflow = c.GetOverflow()
 		b.spec.predatesOrder = c.GetPredatesOrder()
+		b.spec.setRollout(c.GetEndedRollout())
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses

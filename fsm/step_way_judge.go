@@ -65,7 +65,7 @@ func (w *stepWay) judgePlainAtEnd(req *request) judgedStep {
 	t := model.Transition{From: w.in.state, Action: w.cmd.GetAction(), To: w.cmd.GetToState()}
 	if t.To == "" {
 		var err *Error
-		if t.To, err = w.targetFrom(w.p, w.rec.key, t.From, t.Action); err != nil {
+		if t.To, err = w.targetFrom(w.wayOfRequest(w.p, w.in, req), w.rec.key, t.From, t.Action); err != nil {
 			return refusedStep(err)
 		}
 	}

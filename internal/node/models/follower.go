@@ -119,9 +119,9 @@ func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes [
 				continue
 			}
 		}
-		if st.Installed && !st.Followed {
-			if err := r.addTable(ctx, m); err != nil {
-				errs = append(errs, fmt.Errorf("install the frontier table of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
+		if st.Installed && (!st.Followed || st.LackedRollout(r.Catalog) != nil) {
+			if err := r.complete(ctx, m, st); err != nil {
+				errs = append(errs, fmt.Errorf("complete the installation of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
 			}
 		}
 		// A shard that has dropped a version without ever installing it has no revision. It would refuse the mode of an absent model.
@@ -139,9 +139,8 @@ func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes [
 	return errors.Join(errs...)
 }
 
-// addTable installs the frontier table of a specification that an old release installed
-// without one.
-func (r *Follower) addTable(ctx context.Context, m fsm.ModelStatus) error {
+// complete adds what an installed version lacks: the frontier table, if an old release has installed it, or a rollout that has ended.
+func (r *Follower) complete(ctx context.Context, m fsm.ModelStatus, st fsm.SpecStatus) error {
 	view, ok := r.Catalog.Spec(m.Key.Namespace, m.Key.Name, m.Key.Version)
 	if !ok {
 		return errors.New("the catalog does not have this version")
@@ -150,7 +149,8 @@ func (r *Follower) addTable(ctx context.Context, m fsm.ModelStatus) error {
 	if err != nil {
 		return err
 	}
-	return r.proposePayload(ctx, &statev1.SpecificationContent{Specification: view.Definition, FrontierTable: table}, func(p *statev1.Payload) *statev1.Command {
+	content := &statev1.SpecificationContent{Specification: view.Definition, FrontierTable: table, EndedRollout: st.LackedRollout(r.Catalog)}
+	return r.proposePayload(ctx, content, func(p *statev1.Payload) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
 			Spec: m.Key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
 		}}}
@@ -253,7 +253,11 @@ func (r *Follower) Install(ctx context.Context, view fsm.SpecView) error {
 	if err != nil {
 		return err
 	}
-	return r.proposePayload(ctx, &statev1.SpecificationContent{Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: r.firstVersion(key)}, func(p *statev1.Payload) *statev1.Command {
+	whole := &statev1.SpecificationContent{
+		Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: r.firstVersion(key),
+		EndedRollout: fsm.SpecStatus{Key: key}.LackedRollout(r.Catalog),
+	}
+	return r.proposePayload(ctx, whole, func(p *statev1.Payload) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
 			Spec: key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
 		}}}

@@ -100,6 +100,8 @@ type Past struct {
 	// Unrecorded, unless it is nil, reports whether the steps may lack an action for another reason. It is set from feature.Past on,
 	// where only the totals of such actions become unknown, and a gap among the steps leaves the carried totals as they are.
 	Unrecorded func(action string) bool
+	// OtherCode is set if the instance leaves a rollout, whose other code may have changed fields without reporting them.
+	OtherCode bool
 	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
 	KeepsFindings bool
 	// Reports is set from feature.Proof on, where a migration has findings. The fields after it are needed only then.
@@ -196,8 +198,11 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	return m
 }
 
-// lacksRecords reports whether records that were no step may have given values to a rule that is rebuilt.
-func (c *Change) lacksRecords(p Past) bool { return c.rebuilt.Follows() && p.Unrecorded(NoAction) }
+// lacksRecords reports whether the steps may lack values for a rule that is rebuilt: those of records that were no step, or those that
+// nobody has reported.
+func (c *Change) lacksRecords(p Past) bool {
+	return c.rebuilt.Follows() && (p.OtherCode || p.Unrecorded(NoAction))
+}
 
 // forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.
 func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {

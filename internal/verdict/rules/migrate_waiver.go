@@ -1,0 +1,116 @@
+package rules
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Waiver checks a step from during a rollout for an instance that has the version after it. The step is held only to what both that
+// version and the bridge demand. A Waiver is immutable.
+type Waiver struct {
+	// lenient is the Set of the version with the timeouts of the bridge. Its waived rules open no deadline.
+	lenient  *Set
+	toBridge *Change
+	// waived has the rules that the bridge has suspended or loosened.
+	waived []*rule
+	// unfed is the set of the waived rules that remember what the other code need not have reported.
+	unfed uint64
+}
+
+// Waive prepares the Waiver of a version for the steps of a bridge.
+func Waive(own, bridge *Set) *Waiver {
+	w := &Waiver{lenient: new(*own), toBridge: Compare(own, bridge)}
+	fromBridge := Compare(bridge, own)
+	for _, r := range own.rules {
+		if slices.ContainsFunc(bridge.rules, r.isPartOf) {
+			continue
+		}
+		w.waived = append(w.waived, r)
+		if fromBridge.rebuilds(r) {
+			w.unfed |= r.bit()
+		}
+	}
+	w.lenient.timeouts = map[string]int64{}
+	for state := range own.timeouts {
+		w.lenient.timeouts[state] = bridge.timeouts[state]
+	}
+	w.lenient.byAction = map[string][]use{}
+	for action, uses := range own.byAction {
+		for _, u := range uses {
+			if len(u.Expect) > 0 && slices.Contains(w.waived, u.rule) {
+				u.triggers = false
+			}
+			w.lenient.byAction[action] = append(w.lenient.byAction[action], u)
+		}
+	}
+	return w
+}
+
+// isPartOf reports whether another rule demands the same at each action of the rule, whatever its name.
+func (r *rule) isPartOf(other *rule) bool {
+	lacks := func(action string) bool { return !slices.Contains(other.Actions, action) }
+	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
+	sameKeys := slices.Equal(r.Per, other.Per) && slices.Equal(r.ForEvery, other.ForEvery)
+	sameDemand := sameNames(r.Expect, other.Expect) && slices.EqualFunc(r.Program, other.Program, equal)
+	return sameKeys && sameDemand && !slices.ContainsFunc(r.Actions, lacks)
+}
+
+// Check is Set.Check for a step from during the rollout.
+func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
+	bridge := w.toBridge.to
+	byBridge := bridge.Check(w.toBridge.carry(Past{State: state, First: 2}), st)
+	wasBroken := state.GetBroken()
+	res := w.lenient.Check(state, st)
+	for _, r := range w.waived {
+		isBroken := func(f *typesv1.Finding) bool { return f.Kind == Broken && f.Rule == r.Name }
+		switch twin := bridge.Index(r.Name); {
+		case slices.ContainsFunc(byBridge.Findings, isBroken):
+		case len(r.Expect) > 0 && twin >= 0 && slices.Contains(r.Actions, st.Action):
+			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
+		case res.Passed&r.bit() == 0:
+			res.replace(r, wasBroken, byBridge.uncheckedOf(r.Name))
+		}
+		if w.unfed&r.bit() != 0 {
+			r.forgetPast(res.State)
+		}
+	}
+	return res
+}
+
+// uncheckedOf returns the finding that a rule is unchecked, or nil.
+func (res *Result) uncheckedOf(name string) *typesv1.Finding {
+	for _, f := range res.Findings {
+		if f.Kind == Unchecked && f.Rule == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// replace takes back that the step has broken a rule or left it unchecked, and adds the finding unchecked unless that is nil.
+// wasBroken is the set of the rules that were broken before the step.
+func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding) {
+	res.Findings = slices.DeleteFunc(res.Findings, func(f *typesv1.Finding) bool { return f.Rule == r.Name && f.Kind != Overdue })
+	res.State.Broken &^= r.bit() &^ wasBroken
+	if unchecked == nil {
+		res.State.Unchecked &^= r.bit() &^ res.WasUnchecked
+		res.PossiblyBroken &^= r.bit()
+		return
+	}
+	res.State.Unchecked |= r.bit()
+	res.Findings = append(res.Findings, unchecked)
+}
+
+// forgetPast notes that the totals, the previous values and the keys of a rule may lack steps.
+func (r *rule) forgetPast(state *statev1.RuleState) {
+	if len(r.totals) > 0 {
+		state.Incomplete |= r.bit()
+	}
+	if r.follows() {
+		r.forget(state, &cause{reason: noTotals})
+	}
+}
