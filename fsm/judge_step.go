@@ -29,6 +29,8 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 	}
 	switch {
 	case crossed.Explains(): // crossNext has ruled
+	case j.bridgeAllows(t, &req):
+		r = j.ruleByBridge(t, req)
 	case req.step.jumps(&t):
 		r = s.ruleOnJump(p, in, t, req)
 	case s.looksUp(p):
@@ -129,7 +131,8 @@ func (j *stepJudge) addStep(st *step, again uint64) (seq uint64) {
 // applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
 func (j *stepJudge) applyRules(st *step, req *request) (impossible bool) {
 	in, set := j.in, j.p.ruleSet
-	if set.Concerns(in.rules, st.t.Action, st.t.To) || set.Len() > 0 && j.hidesActions(st) {
+	concernsAll := set.Len() > 0 && (j.hidesActions(st) || j.p.rollout.covers(in, st))
+	if concernsAll || set.Concerns(in.rules, st.t.Action, st.t.To) {
 		impossible = j.checkRules(j.p, j.rec.key, in, req)
 	}
 	if req.past != nil {

@@ -117,13 +117,14 @@ func (x excuser) lacks(seq uint64) *rules.Lacks {
 
 // cross follows the instance through the steps that may be missing since a time, and through the step seq.
 func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
+	x.p = x.p.wayAt(x.in, st)
 	t, table := *st.t, x.p.table()
 	from := []string{t.From}
 	if !table.HasState(t.From) && !x.looksUp(x.p) {
 		from = append(from, x.p.standsFor(t.From)...)
 	}
 	missing := x.before(seq, st).After(since)
-	c := missing.Cross(x.p.graph(), x.in.possible, lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To})
+	c := missing.Cross(x.p.wayOfMissing(x.in, missing).graph(), x.in.possible, lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To})
 	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.looksUp(x.p)
 	placeUnknown := learning && len(from) == 1 && !table.HasState(t.From)
 	switch {
@@ -145,17 +146,18 @@ func (x excuser) leads(st *step) func(state string) []string {
 	}
 	ownName := !x.looksUp(x.p) && !table.HasState(t.To)
 	return func(state string) []string {
+		way := x.p.wayFrom(state)
 		var allowed bool
 		switch {
 		case st.kind == stepInferred:
-			allowed = state == t.To || x.p.actionBetween(state, t.To) != spec.Unknown
+			allowed = state == t.To || way.actionBetween(state, t.To) != spec.Unknown
 		case st.kind != stepReported:
 			allowed = state == t.To
 		case !named || ownName:
-			return slices.Concat(table.Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
+			return slices.Concat(way.table().Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
 		default:
 			moved := model.Transition{From: state, Action: t.Action, To: t.To}
-			_, forbidden := table.Find(moved)
+			_, forbidden := way.table().Find(moved)
 			allowed = forbidden == "" || x.p.accepted.Has(moved)
 		}
 		if !allowed {
@@ -260,7 +262,8 @@ func (x excuser) opened(seq uint64) int64 {
 
 // mayHaveLeft reports whether the instance may have made progress from the state after a step by a time, or was never in that state.
 func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
-	earlier, table := x.in.missing.By(due), x.p.table()
+	earlier := x.in.missing.By(due)
+	table := x.p.wayOfMissing(x.in, earlier).table()
 	presentStay := state == x.in.state && (x.entry.level < feature.OwnDeadlines || x.in.staysSince(seq))
 	if len(earlier) > 0 && len(x.in.possible.GetStates()) > 0 && presentStay {
 		return true
