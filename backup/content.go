@@ -114,6 +114,8 @@ type version struct {
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
 	overflow   *statev1.OverflowRecord
+	// rollout is the last ended rollout that a shard has with the version, or nil.
+	rollout *statev1.EndedRollout
 	// rules is nil unless the restore sets the time back.
 	rules *rules.Set
 	// ruleCounts adds up all shards, and oldRuleCounts those that had no ledger yet.
@@ -244,6 +246,9 @@ func (b *shardReader) read(rec *statev1.Record) error {
 			v.table = tableHash(table)
 		} else if v.shard.GetFrontierTable() != nil {
 			kind.Spec.FrontierTable = v.shard.GetFrontierTable()
+		}
+		if r := kind.Spec.GetEndedRollout(); r.GetBegan() > v.rollout.GetBegan() {
+			v.rollout = r
 		}
 		b.newest = v.shard == nil || v.shard.GetModelVersion() < kind.Spec.GetModelVersion()
 		if b.newest {
