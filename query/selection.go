@@ -170,6 +170,7 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 		OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
 		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
 		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
-		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep, PossibleDeviations: possible,
+		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep, StateUnknown: c.StateUnknown,
+		PossibleDeviations: possible,
 	}
 }

@@ -148,6 +148,29 @@ func TestRollout(t *testing.T) {
 		s.says(cli.ExitOK, finishSale, "1 running instance stayed")
 		s.says(cli.ExitOK, "instance transition a sign", "was not checked")
 	})
+	run("a mark that leaves the state known holds no instance back", func(s rollingShop) {
+		s.takes("a", "init")
+		s.says(cli.ExitFailed, "instance transition a pay --data note="+oversized)
+		s.takes("a", "ship")
+		s.with(strings.Replace(saleShips, "sign", "scan", 1)).says(cli.ExitOK, beginSale)
+		s.says(cli.ExitOK, finishSale, "moved 2 instances")
+		s.takes("a", "!sign")
+	})
+	run("a new previous value judges only the new code", func(s rollingShop) {
+		const rules = "data: {kg: number}\nrules: [{name: same, action: weigh, require: data.kg == last.kg}]"
+		s.with(saleWeighs+rules).says(cli.ExitOK, beginSale)
+		s.takes("old", "pack --data kg=1", "ship")
+		s.says(cli.ExitOK, finishSale, "moved 1 instance")
+		s.takes("old", "weigh --data kg=2", "!weigh --data kg=3")
+	})
+	run("a new for_every does not judge the old way", func(s rollingShop) {
+		const rules = "data: {box: text, open: bool}\nrules: [{name: shut, action: sign, for_every: [box], require: '!last.open'}]"
+		s.with(salePacks+rules).says(cli.ExitOK, beginSale)
+		s.takes("old", "pack --data box=b --data open=true", "ship")
+		s.says(cli.ExitOK, finishSale, "1 running instance stayed")
+		s.takes("old", "sign")
+		s.takes("young", "init", "pay", "pack --data box=b --data open=true", "ship", "!sign")
+	})
 	run("totals go on", func(s rollingShop) {
 		const limit = "rules: [{name: few, action: weigh, require: count.weigh < %d}]"
 		s.with(saleWeighs+fmt.Sprintf(limit, 1)).says(cli.ExitOK, "spec apply -")

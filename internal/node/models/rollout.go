@@ -26,7 +26,8 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 		if err := n.Refresh(ctx); err != nil {
 			return nil, err
 		}
-		if level := n.Catalog.Cluster().FeatureLevel; level < feature.Rollout {
+		level := n.Catalog.Cluster().FeatureLevel
+		if level < feature.Rollout {
 			return nil, feature.Refusal("a rollout needs", feature.Rollout, level, feature.UpgradeAll)
 		}
 		if err := api.CheckFeatures(n.Catalog.Cluster(), s); err != nil {
@@ -46,7 +47,7 @@ func (n *Service) ChangeRollout(ctx context.Context, req *spexv1.ChangeRolloutRe
 			return nil, err
 		}
 		return &spexv1.ChangeRolloutResponse{
-			Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: selectMovable(versions, next, applied.Version),
+			Applied: applied, Suspended: next.GetRollout().GetSuspended(), Where: selectMovable(versions, next, applied.Version, level),
 		}, nil
 	})
 }
@@ -165,7 +166,11 @@ func invalid(format string, args ...any) error {
 
 // selectMovable returns the expression for the instances that move to a version with a number: those of all versions to a bridge,
 // and else those of bridges. Versions for which the expression has no room keep their instances.
-func selectMovable(versions []fsm.SpecView, target *typesv1.Specification, number uint64) string {
+func selectMovable(versions []fsm.SpecView, target *typesv1.Specification, number uint64, level uint32) string {
+	inDoubt := "state_unknown"
+	if level < feature.RolloutEnd {
+		inDoubt = "lacks_step"
+	}
 	var terms []string
 	from := target.GetRollout().GetFromVersion()
 	if from != 0 {
@@ -178,10 +183,10 @@ func selectMovable(versions []fsm.SpecView, target *typesv1.Specification, numbe
 		if from == 0 && v.Definition.GetRollout() == nil {
 			break // the versions before the last rollout
 		}
-		except, ok := rollout.Movable(v.Definition, target)
+		except, ok := rollout.Movable(v.Definition, target, level)
 		term := fmt.Sprintf("spec_version == %d", v.Key.Version)
 		if from == 0 { // the missing step may have gone the other way
-			term += " && !lacks_step"
+			term += " && !" + inDoubt
 		}
 		for _, state := range except {
 			term += " && state != " + strconv.Quote(state)

@@ -3,7 +3,9 @@ package rollout
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -45,13 +47,17 @@ func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 }
 
 // Movable says which instances of a compiled version a rollout may move to another one, without accusing them of their past or
-// deleting them: none unless ok is set, and else those that are not in one of some states.
-func Movable(own, target *typesv1.Specification) (except []string, ok bool) {
+// deleting them: none unless ok is set, and else those that are not in one of some states. level is that of the cluster.
+func Movable(own, target *typesv1.Specification, level uint32) (except []string, ok bool) {
 	from, to := newVersion(own), newVersion(target)
 	for _, r := range target.GetRules() {
+		needs := rules.NeedsOf(r)
+		remembers := needs.WholePast
+		if level < feature.RolloutEnd { // a migration would rely on previous values that the other code may have outdated
+			remembers = needs.Remembers()
+		}
 		// A migration to a bridge leaves totals and deadlines unchecked if they may come from another way.
-		remembers := len(r.Expect) > 0 || reads(r, "count", "sum", "last", "last_time")
-		judgesPast := reads(r, "meta") || remembers && target.GetRollout() == nil
+		judgesPast := len(needs.Meta) > 0 || remembers && target.GetRollout() == nil
 		if judgesPast && !from.hasRule(r) {
 			return nil, false
 		}

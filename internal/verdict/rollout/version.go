@@ -104,8 +104,3 @@ func sameMeaning(a, b *typesv1.Rule) bool {
 func sameKeys(a, b *typesv1.Rule) bool {
 	return slices.Equal(a.Per, b.Per) && slices.Equal(a.ForEvery, b.ForEvery)
 }
-
-// reads reports whether a compiled rule has one of some operands.
-func reads(r *typesv1.Rule, operands ...string) bool {
-	return slices.ContainsFunc(r.GetProgram(), func(in *typesv1.Instruction) bool { return slices.Contains(operands, in.GetOp()) })
-}

@@ -66,15 +66,17 @@ waits until the sources have read up to now.`
 		end(spexv1.RolloutAction_ROLLOUT_ACTION_FINISH, &cobra.Command{
 			Use:   "finish NAME",
 			Short: "End a rollout, and allow only the new way",
-			Long: `Make the new file of a rollout the newest version. Run this once the old code has stopped,
-and its steps have arrived. Without an open rollout, the newest version stays.` + instances,
+			Long: `Make the new file of a rollout the newest version. Run this once the old code has stopped.
+Its steps with event times may arrive later. Without an open rollout, the newest version
+stays.` + instances,
 			Example: "  spex spec rollout finish order",
 		}),
 		end(spexv1.RolloutAction_ROLLOUT_ACTION_ABORT, &cobra.Command{
 			Use:   "abort NAME",
 			Short: "Take a rollout back, and allow only the old way",
 			Long: `Make the version from before a rollout the newest again. Run this once the new code has
-stopped, and its steps have arrived. To take back a finished rollout, roll out the old file.` + instances,
+stopped. Its steps with event times may arrive later. To take back a finished rollout,
+roll out the old file.` + instances,
 			Example: "  spex spec rollout abort order",
 		}),
 	)
