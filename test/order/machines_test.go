@@ -208,7 +208,10 @@ func (m *machines) apply(def *typesv1.Specification) {
 // install gives a shard the newest version of a specification, and returns that.
 func (m *machines) install(g *group, name string) fsm.SpecKey {
 	key := m.newest[name]
-	if status, _ := g.leader.Spec(key); status.Installed {
+	onShard, _ := g.leader.Spec(key)
+	onShard.Key = key
+	ended := onShard.LackedRollout(m.catalog)
+	if onShard.Installed && ended == nil {
 		return key
 	}
 	view, _ := m.catalog.Spec(namespace, name, key.Version)
@@ -217,7 +220,7 @@ func (m *machines) install(g *group, name string) fsm.SpecKey {
 	m.must(err)
 	install := &statev1.InstallSpecification{
 		Spec: key.Proto(), Mode: status.Mode, ModeRevision: status.ModeRevision,
-		Payload: m.payload(&statev1.SpecificationContent{Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: 1}),
+		Payload: m.payload(&statev1.SpecificationContent{Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: 1, EndedRollout: ended}),
 	}
 	m.value(m.propose(g, &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: install}})[0])
 	return key
