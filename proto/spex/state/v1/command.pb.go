@@ -286,6 +286,7 @@ type Command struct {
 	//	*Command_StageChunk
 	//	*Command_RestoreRecords
 	//	*Command_Erase
+	//	*Command_Recover
 	//	*Command_InitInstance
 	//	*Command_Step
 	//	*Command_RecordVerdict
@@ -441,6 +442,15 @@ func (x *Command) GetErase() *Erasure {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_Erase); ok {
 			return x.Erase
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecover() *Recover {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Recover); ok {
+			return x.Recover
 		}
 	}
 	return nil
@@ -953,6 +963,10 @@ type Command_Erase struct {
 	Erase *Erasure `protobuf:"bytes,400,opt,name=erase,proto3,oneof"`
 }
 
+type Command_Recover struct {
+	Recover *Recover `protobuf:"bytes,305,opt,name=recover,proto3,oneof"`
+}
+
 type Command_InitInstance struct {
 	// For the shard machine.
 	InitInstance *InitInstance `protobuf:"bytes,20,opt,name=init_instance,json=initInstance,proto3,oneof"`
@@ -1179,6 +1193,8 @@ func (*Command_StageChunk) isCommand_Kind() {}
 func (*Command_RestoreRecords) isCommand_Kind() {}
 
 func (*Command_Erase) isCommand_Kind() {}
+
+func (*Command_Recover) isCommand_Kind() {}
 
 func (*Command_InitInstance) isCommand_Kind() {}
 
@@ -6790,7 +6806,9 @@ type Restore struct {
 	// Request ids may carry times up to it. From feature level 10.
 	SetBackFrom int64 `protobuf:"varint,10,opt,name=set_back_from,json=setBackFrom,proto3" json:"set_back_from,omitempty"`
 	// The old cluster may have stored steps since the backup, so the shards mark the instances under way. From feature level 11.
-	StepsLost     bool `protobuf:"varint,11,opt,name=steps_lost,json=stepsLost,proto3" json:"steps_lost,omitempty"`
+	StepsLost bool `protobuf:"varint,11,opt,name=steps_lost,json=stepsLost,proto3" json:"steps_lost,omitempty"`
+	// If there are any, only these slots have lost steps. The shards are those of the old cluster. From feature level 12.
+	LostSlots     []*SlotRange `protobuf:"bytes,12,rep,name=lost_slots,json=lostSlots,proto3" json:"lost_slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6888,6 +6906,60 @@ func (x *Restore) GetStepsLost() bool {
 	return false
 }
 
+func (x *Restore) GetLostSlots() []*SlotRange {
+	if x != nil {
+		return x.LostSlots
+	}
+	return nil
+}
+
+// Recover tells a machine that it may have lost the end of its log. A shard needs it again until it has marked all its instances.
+// From feature level 12.
+type Recover struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Tells one recovery of a shard from the next.
+	Id            int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recover) Reset() {
+	*x = Recover{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recover) ProtoMessage() {}
+
+func (x *Recover) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recover.ProtoReflect.Descriptor instead.
+func (*Recover) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *Recover) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
 // EndRestore ends the restore with this revision. The catalog ignores it for any other.
 type EndRestore struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -6900,7 +6972,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6912,7 +6984,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6925,7 +6997,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -6955,7 +7027,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7039,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7052,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -7010,7 +7082,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7094,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[80]
+	mi := &file_spex_state_v1_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7107,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -7073,7 +7145,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7085,7 +7157,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[81]
+	mi := &file_spex_state_v1_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7098,7 +7170,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{81}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Note) GetName() string {
@@ -7138,7 +7210,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7150,7 +7222,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[82]
+	mi := &file_spex_state_v1_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7163,7 +7235,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{82}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -7205,7 +7277,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7217,7 +7289,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[83]
+	mi := &file_spex_state_v1_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7230,7 +7302,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{83}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -7257,7 +7329,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7341,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[84]
+	mi := &file_spex_state_v1_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7354,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{84}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -7314,7 +7386,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7398,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[85]
+	mi := &file_spex_state_v1_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7339,7 +7411,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{85}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -7406,7 +7478,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xba \n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xef \n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12\x12\n" +
@@ -7418,7 +7490,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vstage_chunk\x18\v \x01(\v2\x19.spex.state.v1.StageChunkH\x00R\n" +
 	"stageChunk\x12I\n" +
 	"\x0frestore_records\x18\xac\x02 \x01(\v2\x1d.spex.state.v1.RestoreRecordsH\x00R\x0erestoreRecords\x12/\n" +
-	"\x05erase\x18\x90\x03 \x01(\v2\x16.spex.state.v1.ErasureH\x00R\x05erase\x12B\n" +
+	"\x05erase\x18\x90\x03 \x01(\v2\x16.spex.state.v1.ErasureH\x00R\x05erase\x123\n" +
+	"\arecover\x18\xb1\x02 \x01(\v2\x16.spex.state.v1.RecoverH\x00R\arecover\x12B\n" +
 	"\rinit_instance\x18\x14 \x01(\v2\x1b.spex.state.v1.InitInstanceH\x00R\finitInstance\x12)\n" +
 	"\x04step\x18\x15 \x01(\v2\x13.spex.state.v1.StepH\x00R\x04step\x12E\n" +
 	"\x0erecord_verdict\x18\x16 \x01(\v2\x1c.spex.state.v1.RecordVerdictH\x00R\rrecordVerdict\x12H\n" +
@@ -7954,7 +8027,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06action\x18\x04 \x01(\tR\x06action\x12\x1c\n" +
 	"\tnamespace\x18\x05 \x01(\tR\tnamespace\x12\x18\n" +
 	"\asubject\x18\x06 \x01(\tR\asubject\x12\x16\n" +
-	"\x06detail\x18\a \x01(\tR\x06detail\"\xe8\x02\n" +
+	"\x06detail\x18\a \x01(\tR\x06detail\"\xa1\x03\n" +
 	"\aRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x121\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1b.spex.state.v1.RestorePhaseR\x05phase\x12\x16\n" +
@@ -7966,7 +8039,11 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\rset_back_from\x18\n" +
 	" \x01(\x03R\vsetBackFrom\x12\x1d\n" +
 	"\n" +
-	"steps_lost\x18\v \x01(\bR\tstepsLost\"@\n" +
+	"steps_lost\x18\v \x01(\bR\tstepsLost\x127\n" +
+	"\n" +
+	"lost_slots\x18\f \x03(\v2\x18.spex.state.v1.SlotRangeR\tlostSlots\"\x19\n" +
+	"\aRecover\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\"@\n" +
 	"\n" +
 	"EndRestore\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x16\n" +
@@ -8028,7 +8105,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -8111,181 +8188,184 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*RevokeToken)(nil),            // 78: spex.state.v1.RevokeToken
 	(*Change)(nil),                 // 79: spex.state.v1.Change
 	(*Restore)(nil),                // 80: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 81: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 82: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 83: spex.state.v1.Backup
-	(*Note)(nil),                   // 84: spex.state.v1.Note
-	(*Erasure)(nil),                // 85: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 86: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 87: spex.state.v1.SetShards
-	(*Split)(nil),                  // 88: spex.state.v1.Split
-	nil,                            // 89: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 90: spex.state.v1.MockInstance.MetaEntry
-	(v1.Reason)(0),                 // 91: spex.types.v1.Reason
-	(*v1.Position)(nil),            // 92: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 93: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 94: spex.types.v1.Once
-	(*v1.Judgement)(nil),           // 95: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 96: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 97: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 98: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 99: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 100: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 101: spex.types.v1.Grant
+	(*Recover)(nil),                // 81: spex.state.v1.Recover
+	(*EndRestore)(nil),             // 82: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 83: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 84: spex.state.v1.Backup
+	(*Note)(nil),                   // 85: spex.state.v1.Note
+	(*Erasure)(nil),                // 86: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 87: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 88: spex.state.v1.SetShards
+	(*Split)(nil),                  // 89: spex.state.v1.Split
+	nil,                            // 90: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 91: spex.state.v1.MockInstance.MetaEntry
+	(v1.Reason)(0),                 // 92: spex.types.v1.Reason
+	(*v1.Position)(nil),            // 93: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 94: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 95: spex.types.v1.Once
+	(*v1.Judgement)(nil),           // 96: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 97: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 98: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 99: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 100: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 101: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 102: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
 	17,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
 	18,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	82,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	85,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	21,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	22,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	29,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	32,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	39,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	40,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	41,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	44,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	27,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	30,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	31,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	42,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	43,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	26,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	80,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	15,  // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	88,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	7,   // 22: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
-	6,   // 23: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
-	47,  // 24: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	54,  // 25: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	55,  // 26: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	61,  // 27: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	65,  // 28: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	66,  // 29: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	71,  // 30: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	73,  // 31: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	75,  // 32: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	68,  // 33: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	69,  // 34: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	70,  // 35: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	49,  // 36: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	50,  // 37: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	56,  // 38: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	57,  // 39: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	58,  // 40: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	59,  // 41: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	60,  // 42: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	62,  // 43: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	63,  // 44: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	72,  // 45: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	77,  // 46: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	78,  // 47: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	80,  // 48: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	81,  // 49: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	83,  // 50: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	84,  // 51: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	87,  // 52: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	88,  // 53: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	88,  // 54: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	33,  // 55: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	12,  // 56: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
-	5,   // 57: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
-	11,  // 58: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
-	10,  // 59: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
-	10,  // 60: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
-	22,  // 61: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
-	91,  // 62: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
-	8,   // 63: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
-	9,   // 64: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
-	13,  // 65: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	14,  // 66: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
-	33,  // 67: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	16,  // 68: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	20,  // 69: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	89,  // 70: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	20,  // 71: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	23,  // 72: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 73: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	92,  // 74: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	92,  // 75: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	93,  // 76: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	24,  // 77: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	94,  // 78: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	25,  // 79: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	20,  // 80: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	20,  // 81: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	90,  // 82: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	20,  // 83: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	28,  // 84: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	95,  // 85: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	28,  // 86: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	28,  // 87: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	20,  // 88: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	96,  // 89: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	34,  // 90: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	96,  // 91: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	97,  // 92: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	35,  // 93: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	37,  // 94: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	38,  // 95: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	33,  // 96: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 97: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	98,  // 98: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 99: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 100: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	33,  // 101: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 102: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 103: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 104: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 105: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	46,  // 106: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	99,  // 107: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	28,  // 108: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	52,  // 109: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	53,  // 110: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	51,  // 111: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	48,  // 112: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	33,  // 113: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 114: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 115: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	19,  // 116: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	19,  // 117: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	97,  // 118: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	96,  // 119: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	96,  // 120: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	19,  // 121: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	96,  // 122: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	96,  // 123: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	96,  // 124: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	33,  // 125: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 126: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 127: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 128: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 129: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 130: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 131: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 132: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 133: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	45,  // 134: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	74,  // 135: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	33,  // 136: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	33,  // 137: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 138: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	96,  // 139: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	100, // 140: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	101, // 141: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	76,  // 142: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 143: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	48,  // 144: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	19,  // 145: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	86,  // 146: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	83,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	86,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	81,  // 5: spex.state.v1.Command.recover:type_name -> spex.state.v1.Recover
+	21,  // 6: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	22,  // 7: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	29,  // 8: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	32,  // 9: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	39,  // 10: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	40,  // 11: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	41,  // 12: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	44,  // 13: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	27,  // 14: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	30,  // 15: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	31,  // 16: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	42,  // 17: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	43,  // 18: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	26,  // 19: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	80,  // 20: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	15,  // 21: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	89,  // 22: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	7,   // 23: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
+	6,   // 24: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
+	47,  // 25: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	54,  // 26: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	55,  // 27: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	61,  // 28: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	65,  // 29: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	66,  // 30: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	71,  // 31: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	73,  // 32: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	75,  // 33: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	68,  // 34: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	69,  // 35: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	70,  // 36: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	49,  // 37: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	50,  // 38: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	56,  // 39: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	57,  // 40: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	58,  // 41: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	59,  // 42: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	60,  // 43: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	62,  // 44: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	63,  // 45: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	72,  // 46: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	77,  // 47: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	78,  // 48: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	80,  // 49: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	82,  // 50: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	84,  // 51: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	85,  // 52: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	88,  // 53: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	89,  // 54: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	89,  // 55: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	33,  // 56: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	12,  // 57: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	5,   // 58: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
+	11,  // 59: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
+	10,  // 60: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
+	10,  // 61: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
+	22,  // 62: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
+	92,  // 63: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
+	8,   // 64: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
+	9,   // 65: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
+	13,  // 66: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	14,  // 67: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
+	33,  // 68: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	16,  // 69: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	20,  // 70: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	90,  // 71: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	20,  // 72: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	23,  // 73: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 74: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	93,  // 75: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	93,  // 76: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	94,  // 77: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	24,  // 78: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	95,  // 79: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	25,  // 80: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	20,  // 81: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	20,  // 82: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	91,  // 83: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	20,  // 84: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	28,  // 85: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	96,  // 86: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	28,  // 87: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	28,  // 88: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	20,  // 89: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	97,  // 90: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	34,  // 91: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	97,  // 92: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	98,  // 93: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	35,  // 94: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	37,  // 95: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	38,  // 96: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	33,  // 97: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 98: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	99,  // 99: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 100: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 101: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	33,  // 102: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	99,  // 103: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 104: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 105: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 106: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	46,  // 107: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	100, // 108: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	28,  // 109: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	52,  // 110: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	53,  // 111: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	51,  // 112: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	48,  // 113: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	33,  // 114: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 115: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 116: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	19,  // 117: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	19,  // 118: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	98,  // 119: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	97,  // 120: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	97,  // 121: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	19,  // 122: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	97,  // 123: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	97,  // 124: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	97,  // 125: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	33,  // 126: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 127: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 128: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 129: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 130: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 131: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	99,  // 132: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 133: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 134: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	45,  // 135: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	74,  // 136: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	33,  // 137: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	33,  // 138: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 139: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	97,  // 140: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	101, // 141: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	102, // 142: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	76,  // 143: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 144: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	48,  // 145: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	51,  // 146: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
+	19,  // 147: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	87,  // 148: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	149, // [149:149] is the sub-list for method output_type
+	149, // [149:149] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -8298,6 +8378,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_StageChunk)(nil),
 		(*Command_RestoreRecords)(nil),
 		(*Command_Erase)(nil),
+		(*Command_Recover)(nil),
 		(*Command_InitInstance)(nil),
 		(*Command_Step)(nil),
 		(*Command_RecordVerdict)(nil),
@@ -8366,7 +8447,7 @@ func file_spex_state_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   88,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

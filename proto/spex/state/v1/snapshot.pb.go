@@ -859,6 +859,9 @@ type ShardHeader struct {
 	// The newest restore of a backup that the shard follows, and when it ended here, unix nanoseconds.
 	Restore    *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	RestoredAt int64    `protobuf:"varint,301,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	// The newest recovery, and the last id of a report that it has skipped. From feature level 12.
+	Recovery       *Recovery `protobuf:"bytes,302,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	SkippedReports uint64    `protobuf:"varint,303,opt,name=skipped_reports,json=skippedReports,proto3" json:"skipped_reports,omitempty"`
 	// Whether timeouts are a class of reports of their own, and the newest one that was dropped.
 	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
 	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
@@ -1012,6 +1015,20 @@ func (x *ShardHeader) GetRestoredAt() int64 {
 	return 0
 }
 
+func (x *ShardHeader) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+func (x *ShardHeader) GetSkippedReports() uint64 {
+	if x != nil {
+		return x.SkippedReports
+	}
+	return 0
+}
+
 func (x *ShardHeader) GetTimeoutsApart() bool {
 	if x != nil {
 		return x.TimeoutsApart
@@ -1088,8 +1105,9 @@ type CatalogHeader struct {
 	Restore         *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	LastBackup      *Backup  `protobuf:"bytes,301,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
 	// As in ShardHeader.
-	Erasure      uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
-	ErasureIndex uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	SkippedReports uint64 `protobuf:"varint,303,opt,name=skipped_reports,json=skippedReports,proto3" json:"skipped_reports,omitempty"`
+	Erasure        uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex   uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
 	// 0 until somebody asks for more shards.
 	WantedShards uint32 `protobuf:"varint,800,opt,name=wanted_shards,json=wantedShards,proto3" json:"wanted_shards,omitempty"`
 	// The finished splits, the oldest first, and the one that is under way.
@@ -1239,6 +1257,13 @@ func (x *CatalogHeader) GetLastBackup() *Backup {
 		return x.LastBackup
 	}
 	return nil
+}
+
+func (x *CatalogHeader) GetSkippedReports() uint64 {
+	if x != nil {
+		return x.SkippedReports
+	}
+	return 0
 }
 
 func (x *CatalogHeader) GetErasure() uint64 {
@@ -6342,6 +6367,69 @@ func (x *ErasedRequests) GetHashes() []uint64 {
 	return nil
 }
 
+// Recovery says how far a shard has come with the commands Recover of one id.
+type Recovery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The last identifier that the shard has looked at; absent once the recovery has ended.
+	MarkedThrough *Key `protobuf:"bytes,2,opt,name=marked_through,json=markedThrough,proto3" json:"marked_through,omitempty"`
+	// Unix nanoseconds.
+	Ended         int64 `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *Recovery) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Recovery) GetMarkedThrough() *Key {
+	if x != nil {
+		return x.MarkedThrough
+	}
+	return nil
+}
+
+func (x *Recovery) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
 var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
@@ -6405,7 +6493,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06detail\x18\x0f \x01(\tR\x06detail\x12+\n" +
 	"\x04runs\x18\x10 \x03(\v2\x17.spex.state.v1.RunCountR\x04runs\x12\x18\n" +
 	"\aawaited\x18\x11 \x03(\x06R\aawaited\x12\x12\n" +
-	"\x04gone\x18\x12 \x01(\x04R\x04gone\"\x8f\a\n" +
+	"\x04gone\x18\x12 \x01(\x04R\x04gone\"\xef\a\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6426,7 +6514,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04gone\x18\xcd\b \x03(\x06R\x04gone\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x12 \n" +
 	"\vrestored_at\x18\xad\x02 \x01(\x03R\n" +
-	"restoredAt\x12&\n" +
+	"restoredAt\x124\n" +
+	"\brecovery\x18\xae\x02 \x01(\v2\x17.spex.state.v1.RecoveryR\brecovery\x12(\n" +
+	"\x0fskipped_reports\x18\xaf\x02 \x01(\x04R\x0eskippedReports\x12&\n" +
 	"\x0etimeouts_apart\x18\xe6\x01 \x01(\bR\rtimeoutsApart\x121\n" +
 	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\x12$\n" +
 	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\x12\x19\n" +
@@ -6434,7 +6524,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12-\n" +
 	"\x06origin\x18\xa0\x06 \x01(\v2\x14.spex.state.v1.SplitR\x06origin\x12-\n" +
 	"\x06splits\x18\xa1\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x121\n" +
-	"\bdividing\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\bdividing\"\xcd\x06\n" +
+	"\bdividing\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\bdividing\"\xf7\x06\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6454,7 +6544,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x10dead_after_nanos\x18\x83\x01 \x01(\x03R\x0edeadAfterNanos\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x127\n" +
 	"\vlast_backup\x18\xad\x02 \x01(\v2\x15.spex.state.v1.BackupR\n" +
-	"lastBackup\x12\x19\n" +
+	"lastBackup\x12(\n" +
+	"\x0fskipped_reports\x18\xaf\x02 \x01(\x04R\x0eskippedReports\x12\x19\n" +
 	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
 	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12$\n" +
 	"\rwanted_shards\x18\xa0\x06 \x01(\rR\fwantedShards\x12-\n" +
@@ -6977,7 +7068,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0ewaiting_shards\x18\x02 \x03(\rR\rwaitingShards\"<\n" +
 	"\x0eErasedRequests\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x16\n" +
-	"\x06hashes\x18\x02 \x03(\x06R\x06hashesB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
+	"\x06hashes\x18\x02 \x03(\x06R\x06hashes\"k\n" +
+	"\bRecovery\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x129\n" +
+	"\x0emarked_through\x18\x02 \x01(\v2\x12.spex.state.v1.KeyR\rmarkedThrough\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\x03R\x05endedB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
 
 var (
 	file_spex_state_v1_snapshot_proto_rawDescOnce sync.Once
@@ -6992,7 +7087,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -7049,51 +7144,52 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*RestoredRecords)(nil),      // 52: spex.state.v1.RestoredRecords
 	(*PendingErasure)(nil),       // 53: spex.state.v1.PendingErasure
 	(*ErasedRequests)(nil),       // 54: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),           // 55: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 56: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 57: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 58: spex.state.v1.Token
-	(*Change)(nil),               // 59: spex.state.v1.Change
-	(*Note)(nil),                 // 60: spex.state.v1.Note
-	(*Decision)(nil),             // 61: spex.state.v1.Decision
-	(*Watermark)(nil),            // 62: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 63: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 64: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 65: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 66: spex.types.v1.Transition
-	(*RunCount)(nil),             // 67: spex.state.v1.RunCount
-	(*Restore)(nil),              // 68: spex.state.v1.Restore
-	(*Split)(nil),                // 69: spex.state.v1.Split
-	(*SlotRange)(nil),            // 70: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 71: spex.state.v1.Settings
-	(*Backup)(nil),               // 72: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 73: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 74: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 75: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 76: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil),  // 77: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 78: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 79: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 80: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 81: spex.types.v1.Consequences
-	(*Key)(nil),                  // 82: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 83: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 84: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 85: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 86: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 87: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 88: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 89: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 90: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 91: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 92: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 93: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 94: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 95: spex.types.v1.Effect
-	(*Step)(nil),                 // 96: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 97: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 98: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 99: spex.state.v1.Erasure
+	(*Recovery)(nil),             // 55: spex.state.v1.Recovery
+	(*OutboxItem)(nil),           // 56: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 57: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 58: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 59: spex.state.v1.Token
+	(*Change)(nil),               // 60: spex.state.v1.Change
+	(*Note)(nil),                 // 61: spex.state.v1.Note
+	(*Decision)(nil),             // 62: spex.state.v1.Decision
+	(*Watermark)(nil),            // 63: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 64: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 65: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 66: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 67: spex.types.v1.Transition
+	(*RunCount)(nil),             // 68: spex.state.v1.RunCount
+	(*Restore)(nil),              // 69: spex.state.v1.Restore
+	(*Split)(nil),                // 70: spex.state.v1.Split
+	(*SlotRange)(nil),            // 71: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 72: spex.state.v1.Settings
+	(*Backup)(nil),               // 73: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 74: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 75: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 76: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 77: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil),  // 78: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 79: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 80: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 81: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 82: spex.types.v1.Consequences
+	(*Key)(nil),                  // 83: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 84: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 85: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 86: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 87: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 88: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 89: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 90: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 91: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 92: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 93: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 94: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 95: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 96: spex.types.v1.Effect
+	(*Step)(nil),                 // 97: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 98: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 99: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 100: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7106,10 +7202,10 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	40,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
 	42,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
 	43,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	55,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	56,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
 	46,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	56,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	57,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	57,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	58,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
 	47,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
 	48,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
 	49,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
@@ -7117,140 +7213,142 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	51,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
 	44,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	58,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	59,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	60,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	59,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	60,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	61,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
 	53,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
 	54,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	61,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	62,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	63,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	62,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	63,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	64,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	64,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	65,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	66,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	65,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	66,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	67,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
 	46,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
 	46,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	67,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	68,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	69,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	69,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	69,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	70,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	71,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	68,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	72,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	69,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	69,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	64,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	74,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	75,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	76,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	77,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	66,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	79,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	79,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	80,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	32,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	81,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	79,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	66,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	82,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	64,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	32,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	31,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	36,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	37,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
-	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	83,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	84,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	32,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	66,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	85,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	29,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	27,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	26,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	25,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	29,  // 92: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	28,  // 93: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	86,  // 94: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	30,  // 95: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	87,  // 96: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	66,  // 97: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	88,  // 98: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	89,  // 99: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	66,  // 100: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	78,  // 101: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	90,  // 102: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	91,  // 103: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	92,  // 104: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	93,  // 105: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	34,  // 106: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	66,  // 107: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	35,  // 108: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	65,  // 109: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	39,  // 110: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	38,  // 111: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	94,  // 112: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	24,  // 113: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	32,  // 114: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	38,  // 115: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	33,  // 116: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	78,  // 117: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	95,  // 118: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	41,  // 119: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	79,  // 120: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	64,  // 121: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	66,  // 122: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	32,  // 123: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	82,  // 124: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	45,  // 125: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	96,  // 126: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	64,  // 127: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 128: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	66,  // 129: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	90,  // 130: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	65,  // 131: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	74,  // 132: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	32,  // 133: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	80,  // 134: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	91,  // 135: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	31,  // 136: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	92,  // 137: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	94,  // 138: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	64,  // 139: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	73,  // 140: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	64,  // 141: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 142: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	66,  // 143: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	97,  // 144: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	66,  // 145: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	98,  // 146: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 147: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	64,  // 148: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	99,  // 149: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	68,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	69,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	55,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
+	70,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	70,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	70,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	71,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	72,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	69,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	73,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	70,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	70,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	65,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	75,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	76,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	77,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 55: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	78,  // 56: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	67,  // 57: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	79,  // 58: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	80,  // 59: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	80,  // 60: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	81,  // 61: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	32,  // 62: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	82,  // 63: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 64: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	80,  // 65: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	12,  // 66: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	67,  // 67: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	83,  // 68: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	65,  // 69: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 70: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	32,  // 71: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	31,  // 72: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	24,  // 73: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	23,  // 74: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	20,  // 75: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	19,  // 76: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	36,  // 77: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	15,  // 78: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	37,  // 79: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	16,  // 80: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	17,  // 81: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	84,  // 82: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	85,  // 83: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	21,  // 84: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	20,  // 85: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	32,  // 86: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	67,  // 87: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	86,  // 88: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	29,  // 89: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	27,  // 90: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	26,  // 91: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	25,  // 92: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	29,  // 93: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	28,  // 94: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	87,  // 95: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	30,  // 96: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	88,  // 97: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	67,  // 98: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	89,  // 99: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	90,  // 100: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	67,  // 101: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	79,  // 102: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	91,  // 103: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	92,  // 104: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	93,  // 105: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	94,  // 106: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	34,  // 107: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	67,  // 108: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	35,  // 109: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	66,  // 110: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	39,  // 111: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	38,  // 112: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	95,  // 113: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	24,  // 114: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	32,  // 115: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	38,  // 116: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	33,  // 117: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	79,  // 118: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	96,  // 119: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	41,  // 120: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	80,  // 121: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	65,  // 122: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	67,  // 123: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	32,  // 124: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	83,  // 125: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	45,  // 126: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	97,  // 127: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	65,  // 128: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	80,  // 129: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	67,  // 130: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	91,  // 131: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	66,  // 132: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	75,  // 133: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	32,  // 134: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	81,  // 135: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	92,  // 136: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	31,  // 137: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	93,  // 138: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	95,  // 139: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	65,  // 140: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 141: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	65,  // 142: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 143: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	67,  // 144: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	98,  // 145: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	67,  // 146: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	99,  // 147: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 148: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	65,  // 149: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	100, // 150: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	83,  // 151: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	152, // [152:152] is the sub-list for method output_type
+	152, // [152:152] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7300,7 +7398,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
