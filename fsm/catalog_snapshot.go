@@ -22,7 +22,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	header := &statev1.CatalogHeader{
 		AppliedIndex: c.applied, TimeUnixNano: c.now, LedTerm: c.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
 		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
-		NextReport: numbers.Next, LostReports: numbers.Lost,
+		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
 	}
 	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
 	header.Restore, header.LastBackup = c.restore, c.backup
@@ -210,7 +210,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.clusterID, b.clusterName = h.GetClusterId(), h.GetClusterName()
 		b.shards, b.replicas, b.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
 		b.settings = SettingsOf(h.GetSettings())
-		b.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.settings.ReportRetention, Lost: h.GetLostReports()})
+		b.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
 		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		b.paused, b.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
 		b.growth = growth{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}

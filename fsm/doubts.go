@@ -148,6 +148,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 				Unchecked: p.ruleSet.Names(d.unchecked), OrderUnknown: d.flags&doubtsOrder != 0, ImpossibleTime: d.flags&doubtsTime != 0,
 				Unreported: p.ruleSet.Names(d.unreported), TimedOut: d.flags&doubtsTimeout != 0, TimeoutUnreported: d.flags&doubtsUnreportedTimeout != 0,
 				Excused: d.flags&doubtsExcused != 0, Restored: d.flags&doubtsRestored != 0, RestoreTime: s.restore.ended,
+				Recovered: s.restore.recovery != nil,
 			})
 		}
 	})

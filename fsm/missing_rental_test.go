@@ -77,6 +77,9 @@ func (r *rental) play(script string) {
 		case "restore", "move":
 			r.restore(words[0] == "move")
 			continue
+		case "recover":
+			r.apply(recoverCommand(r.now.UnixNano()))
+			continue
 		case "retire":
 			r.retire()
 			continue

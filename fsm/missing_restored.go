@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// This file marks what a restore has lost.
+// This file marks what a restore or a recovery has lost.
 
 // unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
 const unknownAfterRestore = int64(7 * 24 * time.Hour)
@@ -21,8 +21,10 @@ func (m marker) lostBeginning(rec *record, st heldStep) bool {
 		return false
 	}
 	r := m.restore
-	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.state.GetStepsLost()
-	if lossy && r.ended <= st.at && st.at < r.ended+unknownAfterRestore {
+	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
+	byRestore := lossy && r.followed <= st.at && st.at < r.followed+unknownAfterRestore
+	byRecovery := r.recovery != nil && st.at < r.recovery.GetEnded()+unknownAfterRestore
+	if byRestore || byRecovery {
 		return true
 	}
 	return rec != nil && slices.ContainsFunc(rec.unborn, func(one *statev1.MissingStep) bool {
@@ -31,20 +33,20 @@ func (m marker) lostBeginning(rec *record, st heldStep) bool {
 	})
 }
 
-// markRestored marks an instance of a backup that was under way. A source reads again what a restore has lost, or reports a gap.
-func (m marker) markRestored(rec *record) {
+// markRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
+func (m marker) markRestored(rec *record) (marked bool) {
 	in := rec.live
-	if in == nil || !m.active() || !m.restore.state.GetStepsLost() {
-		return
+	if in == nil || !m.active() {
+		return false
 	}
 	p := m.spec(in.spec)
 	if p == nil || in.history.len() == 0 || in.rules.GetEventClock() || !rec.sharedWithService() {
-		return
+		return false
 	}
 	_, expects := rules.Next(in.rules)
 	over := p.isFinal(in.state) || m.endingOf(p, in.state) == finished
 	if over && !expects && !p.ruleSet.Remembers(p.table().Staying(in.state)) {
-		return
+		return false
 	}
 	last := in.history.at(in.latest())
 	from := last.when(0, 0).NotAfter
@@ -57,4 +59,5 @@ func (m marker) markRestored(rec *record) {
 		from = max(from, p.idleDueAfter(last)+1)
 	}
 	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
+	return true
 }

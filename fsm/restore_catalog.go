@@ -55,7 +55,7 @@ func (c *Catalog) LastBackup() *statev1.Backup {
 	return c.backup
 }
 
-// recoveryCommand applies the commands of backups and restores. While a restore loads, it refuses the commands that
+// recoveryCommand applies the commands of backups, restores and recoveries. While a restore loads, it refuses the commands that
 // change what a backup has.
 func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) {
 	switch kind := cmd.GetKind().(type) {
@@ -65,6 +65,12 @@ func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) 
 		return c.applyEndRestore(kind.EndRestore), true
 	case *statev1.Command_RestoreRecords:
 		return c.applyRecords(kind.RestoreRecords), true
+	case *statev1.Command_Recover:
+		if c.level < feature.Recovery {
+			return refuseEarlyRecovery(), true
+		}
+		c.reports.SkipLost(c.now)
+		return c.done(0, true), true
 	case *statev1.Command_RecordBackup:
 		changed := kind.RecordBackup.GetTimeUnixNano() > c.backup.GetTimeUnixNano()
 		if changed {

@@ -21,7 +21,11 @@ type restore struct {
 	state *statev1.Restore
 	// loading is set until the restore ends.
 	loading bool
-	// ended is when the restore ended on this shard, 0 if there was none. Deadlines count from then for the instances
+	// followed is when the shard last followed the catalog's restore, 0 if there was none.
+	followed int64
+	// recovery is the newest recovery since, or nil. It is replaced, never changed.
+	recovery *statev1.Recovery
+	// ended is when the restore or the recovery ended on this shard, 0 if there was neither. Deadlines count from then for the instances
 	// that had their last step before.
 	ended int64
 	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
@@ -31,6 +35,32 @@ type restore struct {
 
 func (r *restore) set(state *statev1.Restore, ended int64) {
 	r.state, r.loading, r.ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
+	r.followed = ended
+}
+
+func (r *restore) setRecovery(recovery *statev1.Recovery) {
+	r.recovery = recovery
+	r.ended = max(r.followed, recovery.GetEnded())
+}
+
+func (r *restore) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
+
+// closed reports whether the shard refuses steps, and lets no deadline pass.
+func (r *restore) closed() bool { return r.loading || r.recovering() }
+
+// refusal is the error of a shard that is closed.
+func (r *restore) refusal() *Error {
+	if r.loading {
+		return errLoading()
+	}
+	return errRecovering()
+}
+
+// lostStepsOf reports whether the backup may lack steps of an identifier.
+func (r *restore) lostStepsOf(key Key) bool {
+	only := r.state.GetLostSlots()
+	has := func(lost *statev1.SlotRange) bool { return Slots{lost.GetFirst(), lost.GetLast() + 1}.Owns(key) }
+	return r.state.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
 // nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
@@ -43,12 +73,12 @@ func (s *Shard) Restored() *statev1.Restore {
 	return s.restore.state
 }
 
-// CheckLoaded returns an error while the shard has only a part of a backup.
+// CheckLoaded returns an error while the shard has only a part of a backup, or needs another command Recover.
 func (s *Shard) CheckLoaded() error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.restore.loading {
-		return errLoading()
+	if s.restore.closed() {
+		return s.restore.refusal()
 	}
 	return nil
 }
@@ -105,8 +135,8 @@ func (s *Shard) clear() {
 	s.applied, s.now, s.ledTerm, s.stage, s.reports = applied, now, term, uploads, log
 }
 
-// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
-func (s *Shard) resume(res *ModeResult) {
+// holdAnew lets the holds of steps begin anew.
+func (s *Shard) holdAnew() {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
@@ -118,6 +148,11 @@ func (s *Shard) resume(res *ModeResult) {
 		}
 		s.setHeld(h.key, steps)
 	}
+}
+
+// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
+func (s *Shard) resume(res *ModeResult) {
+	s.holdAnew()
 	for _, w := range s.awaiting.Items() {
 		p := s.spec(w.spec)
 		if w.settled || !s.arrive(p, w) {
@@ -183,7 +218,9 @@ func (b *shardRestore) store(r *record) {
 	if old := b.record(r.key); old != nil && old.live != nil {
 		b.live--
 	}
-	marker{b.Shard}.markRestored(r)
+	if b.restore.lostStepsOf(r.key) {
+		marker{b.Shard}.markRestored(r)
+	}
 	if b.put(r); r.live != nil {
 		b.live++
 	}

@@ -177,11 +177,12 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.applied, b.now, b.ledTerm, b.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
 		b.reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
-			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(),
+			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
 		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
 		b.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		b.restore.set(h.GetRestore(), h.GetRestoredAt())
+		b.restore.setRecovery(h.GetRecovery())
 		b.lineage = lineageOf(h)
 		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil

@@ -18,6 +18,10 @@ const (
 	maxNotes = 16
 )
 
+// CatalogRecovered names the note that has the time of the catalog's last recovery, in decimal Unix nanoseconds. The other notes may
+// have gone back then.
+const CatalogRecovered = "catalog recovered"
+
 // Notes has the notes by name. The map is replaced, never changed: a copy stays as it is.
 type Notes struct{ all map[string][]byte }
 

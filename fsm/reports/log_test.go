@@ -150,3 +150,24 @@ func TestReportsPagesAccountForEveryReport(t *testing.T) {
 		}
 	})
 }
+
+func TestAReaderMissesNothingAfterALostEnd(t *testing.T) {
+	const second, kind = int64(1e9), typesv1.ReportKind_REPORT_KIND_DEVIATION
+	cursor := reporting(0, repeatKind(9, kind)...).Last()
+	for _, now := range []int64{5 * second, 6 * second} { // the second survivor has missed the first recovery too
+		l := reporting(0, kind)
+		l.SkipLost(now)
+		l.Add(&statev1.ReportRecord{Kind: kind}, now)
+		page := l.Page(cursor, Filter{}, 10)
+		if len(page.Reports) != 1 || len(page.Gaps) != 1 {
+			t.Fatalf("after %d: %+v", cursor, page)
+		}
+		cursor = page.Through
+		l.Add(&statev1.ReportRecord{Kind: kind}, now+second)
+		for _, later := range []Page{l.Page(cursor, Filter{}, 10), l.Page(0, Filter{Since: now + second}, 10)} {
+			if len(later.Reports) != 1 || len(later.Gaps) != 0 {
+				t.Fatalf("a reader that has missed nothing gets %+v", later)
+			}
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
+// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
+// restore loads.
+
+// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
+const recoveredRecords, recoveredSteps = 1024, 8192
+
+// recoverer applies the command Recover to a shard.
+type recoverer struct{ *Shard }
+
+func errRecovering() *Error {
+	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
+}
+
+func refuseEarlyRecovery() Result {
+	return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
+}
+
+func (r recoverer) applyRecover(c *statev1.Recover) Result {
+	switch last := r.restore.recovery; {
+	case r.level < feature.Recovery:
+		return refuseEarlyRecovery()
+	case r.restore.loading:
+		return Result{Err: errLoading()}
+	case last == nil || last.GetId() != c.GetId():
+		r.reports.SkipLost(r.now)
+		r.markAfter(c.GetId(), Key{})
+	case r.restore.recovering():
+		r.markAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+	}
+	return Result{}
+}
+
+// markAfter marks the next instances, and ends the recovery if they are the last ones.
+func (r recoverer) markAfter(id int64, after Key) {
+	steps := 0
+	for i, key := range r.records.keysAfter(after, recoveredRecords) {
+		rec := r.record(key)
+		if in := rec.instance(); in != nil {
+			steps += in.history.len()
+		}
+		marked := marker(r).markRestored(rec)
+		if marked {
+			r.put(rec)
+		}
+		if i+1 == recoveredRecords || steps >= recoveredSteps {
+			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
+			return
+		}
+	}
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.now})
+	r.holdAnew()
+	r.arrivals.noteRestore(r.arrivals.pausedAt, r.now)
+	r.soonest = 0
+}
+
+// keysAfter returns the identifiers of the first records after a key. It is for Apply: the cache does not change the result.
+func (rs *records) keysAfter(after Key, limit int) []Key {
+	first := best[Key]{limit: limit, compare: Key.Compare}
+	for _, c := range slices.Concat(rs.changed, rs.touchedOnly()) {
+		if c.exists() && c.key.Compare(after) > 0 {
+			first.add(c.key)
+		}
+	}
+	rs.must(rs.scanRecords(rs.store, appendRecordKey(nil, after), []byte{recordKind + 1}, func(key Key, _ []byte) bool {
+		c := rs.cache[key]
+		overridden := c != nil && (c.changed || c.touched)
+		if key != after && !overridden {
+			first.add(key)
+		}
+		return first.wants(key)
+	}))
+	return first.sorted()
+}
+
+// touchedOnly returns what the current entry has changed, and the list changed does not have yet.
+func (rs *records) touchedOnly() []*cached {
+	return slices.DeleteFunc(slices.Clone(rs.touched), func(c *cached) bool { return c.changed })
+}
