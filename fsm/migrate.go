@@ -217,9 +217,9 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
 	}
-	reports := s.level >= feature.Proof
+	reports, x := s.level >= feature.Proof, excuser{&s.judge, to, rec.key, in}
 	m := change.Migrate(rules.Past{
-		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince,
+		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.level >= feature.Bounds,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
 		OtherCode:   s.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
@@ -227,7 +227,11 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.history.at(seq)
-			return new(s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)}))
+			seen := s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)})
+			if seen.Bounds && seen.Holes == nil { // the new rules may lack what the old ones did not
+				seen.Holes = x.holesAt(seq)
+			}
+			return &seen
 		},
 	}, maxInstanceWork)
 	in.rules = m.State
@@ -235,7 +239,6 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if in.timedOut = 0; s.level >= feature.EventTime {
 		s.beginIdle(to, in)
 	}
-	x := excuser{&s.judge, to, rec.key, in}
 	for _, f := range m.Findings {
 		if x.excusesDeadline(f) {
 			continue

@@ -21,6 +21,7 @@ const (
 	Repeated  = "maybe_repeated"
 	Mock      = "mock"
 	Migration = "migration"
+	Rollout   = "rollout"
 	Rows      = "rows"
 	Unseen    = "unseen"
 )
@@ -49,6 +50,7 @@ var words = map[string]struct{ why, cure string }{
 	Repeated:  {"was dropped as a possible duplicate", sendRows},
 	Mock:      {"may have happened before the instance was mocked", "begin the instance, and send its steps"},
 	Migration: {"was not in the history when the instance was migrated", sendRows},
+	Rollout:   {"may not have been reported by the other code of a rollout", sendRows},
 	Rows:      {"may be among existing rows that have not all arrived", "let ingest finish reading the rows"},
 	Unseen:    {"is not in the history", sendRows},
 }

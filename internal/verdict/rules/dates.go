@@ -57,9 +57,9 @@ func (r *rule) afterPrevious(values reader) reader {
 	return values
 }
 
-// date returns that of the values which the step sets.
+// date returns that of the values which the step sets. The step has Holes.
 func (c *check) date() int64 {
-	if c.Holes == nil || c.Unplaced {
+	if c.Unplaced || len(c.Holes.Missing()) == 0 && !HasUnseen(c.state) {
 		return 0
 	}
 	return max(c.Holes.Since(c.Seq), 0)

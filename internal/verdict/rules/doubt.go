@@ -37,7 +37,7 @@ func (c *check) doubt() (certain []use) {
 			}
 			continue
 		}
-		if some.counts {
+		if some.counts && !c.leavesAlone(r) {
 			c.overlook(r, c.isOwnAction, c.whyInDoubt())
 		}
 		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // crossGap has decided

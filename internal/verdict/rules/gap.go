@@ -13,6 +13,7 @@ func (c *check) bridge() {
 	missed := c.Unseen != nil && c.Unseen.Missed
 	for _, r := range c.set.rules {
 		switch {
+		case c.leavesAlone(r):
 		case missed || c.PastFollows && !c.WholePast:
 			r.lackSome(c.state, c.Gap)
 			c.noteGap(r, c.Gap)

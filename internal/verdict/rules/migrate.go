@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -45,7 +46,7 @@ func Compare(from, to *Set) *Change {
 		}
 	}
 	c.rebuilt.following = slices.DeleteFunc(slices.Clone(to.following), func(r *rule) bool { return !c.rebuilds(r) })
-	c.rebuilt.readers = to.readers
+	c.rebuilt.readers, c.rebuilt.kept = to.readers, c.kept
 	return c
 }
 
@@ -100,6 +101,8 @@ type Past struct {
 	// Unrecorded, unless it is nil, reports whether the steps may lack an action for another reason. It is set from feature.Past on,
 	// where only the totals of such actions become unknown, and a gap among the steps leaves the carried totals as they are.
 	Unrecorded func(action string) bool
+	// Bounds is that of the steps, which all have Holes then.
+	Bounds bool
 	// OtherCode is set if the instance leaves a rollout, whose other code may have changed fields without reporting them.
 	OtherCode bool
 	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
@@ -159,6 +162,10 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		replayed.Incomplete = replayed.Incomplete&^c.kept | state.Incomplete
 	}
 	state.Totals, state.Incomplete, state.Full, state.Recall = replayed.Totals, replayed.Incomplete, replayed.Full, replayed.Recall
+	if p.Bounds {
+		state.Partial, state.Unseen = replayed.Partial, replayed.Unseen
+		c.undateUnrecorded(p, state)
+	}
 	c.forgetUnseen(p, state)
 	for _, d := range replayed.Deadlines {
 		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
@@ -202,6 +209,15 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 // nobody has reported.
 func (c *Change) lacksRecords(p Past) bool {
 	return c.rebuilt.Follows() && (p.OtherCode || p.Unrecorded(NoAction))
+}
+
+// undateUnrecorded takes the date from the last values of those actions that the history may lack at any place.
+func (c *Change) undateUnrecorded(p Past, state *statev1.RuleState) {
+	for _, r := range c.to.rules {
+		if c.rebuilds(r) {
+			state.Totals = r.undate(state.Totals, func(action string) bool { return p.Unrecorded(action) || p.Unseen(action) })
+		}
+	}
 }
 
 // forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.
@@ -277,6 +293,8 @@ func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Fin
 		f := &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: p.Latest, Reason: noTotals}
 		if len(r.Expect) > 0 {
 			f.Reason, f.Field = unseen, ofMigration
+		} else if p.Bounds {
+			f.Text = cmp.Or(r.whyUnseen(state), marks.Migration)
 		}
 		list = append(list, f)
 	}
@@ -353,6 +371,14 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 		case p.First > 1 || p.Unseen != nil && r.counts(p.Unseen):
 			state.Incomplete |= r.bit()
 		}
+	}
+	for _, u := range old.GetUnseen() {
+		if rules := c.moved(u.Rules) & c.kept; rules != 0 {
+			blame(state, rules, u.Reason)
+		}
+	}
+	if rules := (state.Incomplete | lacking(state)) &^ c.kept; p.Bounds && rules != 0 {
+		blame(state, rules, marks.Migration)
 	}
 	return state
 }

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -62,7 +63,7 @@ func (r *rule) isPartOf(other *rule) bool {
 // Check is Set.Check for a step from during the rollout.
 func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	bridge := w.toBridge.to
-	byBridge := bridge.Check(w.toBridge.carry(Past{State: state, First: 2}), st)
+	byBridge := bridge.Check(w.toBridge.carry(Past{State: state, First: 2, Bounds: true}), st)
 	wasBroken := state.GetBroken()
 	res := w.lenient.Check(state, st)
 	for _, r := range w.waived {
@@ -73,6 +74,10 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
 		case res.Passed&r.bit() == 0:
 			res.replace(r, wasBroken, byBridge.uncheckedOf(r.Name))
+			res.Suspicions = slices.DeleteFunc(res.Suspicions, r.isSuspected)
+			if i := slices.IndexFunc(byBridge.Suspicions, r.isSuspected); i >= 0 {
+				res.Suspicions = append(res.Suspicions, byBridge.Suspicions[i])
+			}
 		}
 		if w.unfed&r.bit() != 0 {
 			r.forgetPast(res.State)
@@ -80,6 +85,8 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	}
 	return res
 }
+
+func (r *rule) isSuspected(s Suspicion) bool { return s.Rule == r.Name }
 
 // uncheckedOf returns the finding that a rule is unchecked, or nil.
 func (res *Result) uncheckedOf(name string) *typesv1.Finding {
@@ -98,7 +105,6 @@ func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding
 	res.State.Broken &^= r.bit() &^ wasBroken
 	if unchecked == nil {
 		res.State.Unchecked &^= r.bit() &^ res.WasUnchecked
-		res.PossiblyBroken &^= r.bit()
 		return
 	}
 	res.State.Unchecked |= r.bit()
@@ -109,8 +115,10 @@ func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding
 func (r *rule) forgetPast(state *statev1.RuleState) {
 	if len(r.totals) > 0 {
 		state.Incomplete |= r.bit()
+		state.Totals = r.undate(state.Totals, anyAction)
+		blame(state, r.bit(), marks.Rollout)
 	}
 	if r.follows() {
-		r.forget(state, &cause{reason: noTotals})
+		r.forget(state, &cause{reason: noTotals, text: marks.Rollout})
 	}
 }

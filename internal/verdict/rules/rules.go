@@ -39,6 +39,8 @@ type Set struct {
 	actions []string
 	// readers has the rules that read a field of their step, for each field whose previous value a rule reads.
 	readers map[string][]*rule
+	// kept is the set of the rules whose totals the replay of a migration leaves alone.
+	kept uint64
 	// encoding is nil unless the steps encode rows. It decides only words, and no result.
 	encoding rowsteps.Encoding
 }

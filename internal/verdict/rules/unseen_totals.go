@@ -59,6 +59,9 @@ func blame(state *statev1.RuleState, rules uint64, reason string) {
 	state.Unseen = list
 }
 
+// leavesAlone reports whether the step is replayed for other rules.
+func (c *check) leavesAlone(r *rule) bool { return c.Bounds && c.set.kept&r.bit() != 0 }
+
 // overlook notes that a rule has not seen steps with some actions. Below feature.Bounds, the rule gives up all its totals.
 func (c *check) overlook(r *rule, some func(action string) bool, reason string) {
 	isOther := func(action string) bool { return !some(action) }
@@ -109,7 +112,7 @@ func (c *check) dropTotals(r *rule) {
 // resume gives a cause to each rule that lacks steps without one, as after a migration or an upgrade. A rule that had given up counts
 // the steps of the history first.
 func (c *check) resume() {
-	lacks := c.state.Incomplete | lacking(c.state)
+	lacks := (c.state.Incomplete | lacking(c.state)) &^ c.set.kept
 	var earlier []*Step
 	for _, r := range c.set.rules {
 		if lacks&r.bit() == 0 || len(r.totals) == 0 || r.whyUnseen(c.state) != "" {

@@ -859,6 +859,9 @@ type ShardHeader struct {
 	// The newest restore of a backup that the shard follows, and when it ended here, unix nanoseconds.
 	Restore    *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	RestoredAt int64    `protobuf:"varint,301,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	// The newest recovery, and the last id of a report that it has skipped. From feature level 12.
+	Recovery       *Recovery `protobuf:"bytes,302,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	SkippedReports uint64    `protobuf:"varint,303,opt,name=skipped_reports,json=skippedReports,proto3" json:"skipped_reports,omitempty"`
 	// Whether timeouts are a class of reports of their own, and the newest one that was dropped.
 	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
 	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
@@ -1012,6 +1015,20 @@ func (x *ShardHeader) GetRestoredAt() int64 {
 	return 0
 }
 
+func (x *ShardHeader) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+func (x *ShardHeader) GetSkippedReports() uint64 {
+	if x != nil {
+		return x.SkippedReports
+	}
+	return 0
+}
+
 func (x *ShardHeader) GetTimeoutsApart() bool {
 	if x != nil {
 		return x.TimeoutsApart
@@ -1088,8 +1105,9 @@ type CatalogHeader struct {
 	Restore         *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	LastBackup      *Backup  `protobuf:"bytes,301,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
 	// As in ShardHeader.
-	Erasure      uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
-	ErasureIndex uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	SkippedReports uint64 `protobuf:"varint,303,opt,name=skipped_reports,json=skippedReports,proto3" json:"skipped_reports,omitempty"`
+	Erasure        uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex   uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
 	// 0 until somebody asks for more shards.
 	WantedShards uint32 `protobuf:"varint,800,opt,name=wanted_shards,json=wantedShards,proto3" json:"wanted_shards,omitempty"`
 	// The finished splits, the oldest first, and the one that is under way.
@@ -1241,6 +1259,13 @@ func (x *CatalogHeader) GetLastBackup() *Backup {
 	return nil
 }
 
+func (x *CatalogHeader) GetSkippedReports() uint64 {
+	if x != nil {
+		return x.SkippedReports
+	}
+	return 0
+}
+
 func (x *CatalogHeader) GetErasure() uint64 {
 	if x != nil {
 		return x.Erasure
@@ -1370,6 +1395,8 @@ type SpecRecord struct {
 	RuleCounts []*v1.RuleCounts `protobuf:"bytes,500,rep,name=rule_counts,json=ruleCounts,proto3" json:"rule_counts,omitempty"`
 	// The version was stored before event times decided the order, and has never been at feature level 10.
 	PredatesOrder bool `protobuf:"varint,800,opt,name=predates_order,json=predatesOrder,proto3" json:"predates_order,omitempty"`
+	// From feature level 12 on.
+	EndedRollout  *EndedRollout `protobuf:"bytes,1200,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1479,6 +1506,13 @@ func (x *SpecRecord) GetPredatesOrder() bool {
 		return x.PredatesOrder
 	}
 	return false
+}
+
+func (x *SpecRecord) GetEndedRollout() *EndedRollout {
+	if x != nil {
+		return x.EndedRollout
+	}
+	return nil
 }
 
 // OverflowRecord counts the steps of the deviations that had to make room for others.
@@ -6487,6 +6521,69 @@ func (x *ErasedRequests) GetHashes() []uint64 {
 	return nil
 }
 
+// Recovery says how far a shard has come with the commands Recover of one id.
+type Recovery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The last identifier that the shard has looked at; absent once the recovery has ended.
+	MarkedThrough *Key `protobuf:"bytes,2,opt,name=marked_through,json=markedThrough,proto3" json:"marked_through,omitempty"`
+	// Unix nanoseconds.
+	Ended         int64 `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *Recovery) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Recovery) GetMarkedThrough() *Key {
+	if x != nil {
+		return x.MarkedThrough
+	}
+	return nil
+}
+
+func (x *Recovery) GetEnded() int64 {
+	if x != nil {
+		return x.Ended
+	}
+	return 0
+}
+
 var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
@@ -6550,7 +6647,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06detail\x18\x0f \x01(\tR\x06detail\x12+\n" +
 	"\x04runs\x18\x10 \x03(\v2\x17.spex.state.v1.RunCountR\x04runs\x12\x18\n" +
 	"\aawaited\x18\x11 \x03(\x06R\aawaited\x12\x12\n" +
-	"\x04gone\x18\x12 \x01(\x04R\x04gone\"\x8f\a\n" +
+	"\x04gone\x18\x12 \x01(\x04R\x04gone\"\xef\a\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6571,7 +6668,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04gone\x18\xcd\b \x03(\x06R\x04gone\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x12 \n" +
 	"\vrestored_at\x18\xad\x02 \x01(\x03R\n" +
-	"restoredAt\x12&\n" +
+	"restoredAt\x124\n" +
+	"\brecovery\x18\xae\x02 \x01(\v2\x17.spex.state.v1.RecoveryR\brecovery\x12(\n" +
+	"\x0fskipped_reports\x18\xaf\x02 \x01(\x04R\x0eskippedReports\x12&\n" +
 	"\x0etimeouts_apart\x18\xe6\x01 \x01(\bR\rtimeoutsApart\x121\n" +
 	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\x12$\n" +
 	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\x12\x19\n" +
@@ -6579,7 +6678,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12-\n" +
 	"\x06origin\x18\xa0\x06 \x01(\v2\x14.spex.state.v1.SplitR\x06origin\x12-\n" +
 	"\x06splits\x18\xa1\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x121\n" +
-	"\bdividing\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\bdividing\"\xcd\x06\n" +
+	"\bdividing\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\bdividing\"\xf7\x06\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -6599,7 +6698,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x10dead_after_nanos\x18\x83\x01 \x01(\x03R\x0edeadAfterNanos\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x127\n" +
 	"\vlast_backup\x18\xad\x02 \x01(\v2\x15.spex.state.v1.BackupR\n" +
-	"lastBackup\x12\x19\n" +
+	"lastBackup\x12(\n" +
+	"\x0fskipped_reports\x18\xaf\x02 \x01(\x04R\x0eskippedReports\x12\x19\n" +
 	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
 	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12$\n" +
 	"\rwanted_shards\x18\xa0\x06 \x01(\rR\fwantedShards\x12-\n" +
@@ -6610,7 +6710,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xa2\x04\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xe5\x04\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -6625,7 +6725,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\x12;\n" +
 	"\vrule_counts\x18\xf4\x03 \x03(\v2\x19.spex.types.v1.RuleCountsR\n" +
 	"ruleCounts\x12&\n" +
-	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\"\x9e\x01\n" +
+	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\x12A\n" +
+	"\rended_rollout\x18\xb0\t \x01(\v2\x1b.spex.state.v1.EndedRolloutR\fendedRollout\"\x9e\x01\n" +
 	"\x0eOverflowRecord\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
@@ -7132,7 +7233,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0ewaiting_shards\x18\x02 \x03(\rR\rwaitingShards\"<\n" +
 	"\x0eErasedRequests\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x16\n" +
-	"\x06hashes\x18\x02 \x03(\x06R\x06hashesB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
+	"\x06hashes\x18\x02 \x03(\x06R\x06hashes\"k\n" +
+	"\bRecovery\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x129\n" +
+	"\x0emarked_through\x18\x02 \x01(\v2\x12.spex.state.v1.KeyR\rmarkedThrough\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\x03R\x05endedB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
 
 var (
 	file_spex_state_v1_snapshot_proto_rawDescOnce sync.Once
@@ -7147,7 +7252,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -7206,51 +7311,53 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*RestoredRecords)(nil),      // 54: spex.state.v1.RestoredRecords
 	(*PendingErasure)(nil),       // 55: spex.state.v1.PendingErasure
 	(*ErasedRequests)(nil),       // 56: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),           // 57: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 58: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 59: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 60: spex.state.v1.Token
-	(*Change)(nil),               // 61: spex.state.v1.Change
-	(*Note)(nil),                 // 62: spex.state.v1.Note
-	(*Decision)(nil),             // 63: spex.state.v1.Decision
-	(*Watermark)(nil),            // 64: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 65: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 66: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 67: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 68: spex.types.v1.Transition
-	(*RunCount)(nil),             // 69: spex.state.v1.RunCount
-	(*Restore)(nil),              // 70: spex.state.v1.Restore
-	(*Split)(nil),                // 71: spex.state.v1.Split
-	(*SlotRange)(nil),            // 72: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 73: spex.state.v1.Settings
-	(*Backup)(nil),               // 74: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 75: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 76: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 77: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 78: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil),  // 79: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 80: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 81: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 82: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 83: spex.types.v1.Consequences
-	(*Key)(nil),                  // 84: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 85: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 86: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 87: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 88: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 89: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 90: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 91: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 92: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 93: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 94: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 95: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 96: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 97: spex.types.v1.Effect
-	(*Step)(nil),                 // 98: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 99: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 100: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 101: spex.state.v1.Erasure
+	(*Recovery)(nil),             // 57: spex.state.v1.Recovery
+	(*OutboxItem)(nil),           // 58: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 59: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 60: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 61: spex.state.v1.Token
+	(*Change)(nil),               // 62: spex.state.v1.Change
+	(*Note)(nil),                 // 63: spex.state.v1.Note
+	(*Decision)(nil),             // 64: spex.state.v1.Decision
+	(*Watermark)(nil),            // 65: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 66: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 67: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 68: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 69: spex.types.v1.Transition
+	(*RunCount)(nil),             // 70: spex.state.v1.RunCount
+	(*Restore)(nil),              // 71: spex.state.v1.Restore
+	(*Split)(nil),                // 72: spex.state.v1.Split
+	(*SlotRange)(nil),            // 73: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 74: spex.state.v1.Settings
+	(*Backup)(nil),               // 75: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 76: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 77: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 78: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 79: spex.types.v1.RuleCounts
+	(*EndedRollout)(nil),         // 80: spex.state.v1.EndedRollout
+	(*VersionedTransition)(nil),  // 81: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 82: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 83: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 84: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 85: spex.types.v1.Consequences
+	(*Key)(nil),                  // 86: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 87: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 88: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 89: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 90: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 91: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 92: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 93: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 94: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 95: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 96: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 97: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 98: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 99: spex.types.v1.Effect
+	(*Step)(nil),                 // 100: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 101: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 102: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 103: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7263,10 +7370,10 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	42,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
 	44,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
 	45,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	57,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	58,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
 	48,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	58,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	59,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	59,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	60,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
 	49,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
 	50,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
 	51,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
@@ -7274,142 +7381,145 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	53,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
 	46,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	60,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	61,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	62,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	61,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	62,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	63,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
 	55,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
 	56,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	63,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	64,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	65,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	64,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	65,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	66,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	66,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	67,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	68,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	67,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	68,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	69,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
 	48,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
 	48,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	69,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	70,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	71,  // 39: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	71,  // 40: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	71,  // 41: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	72,  // 42: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	73,  // 43: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	70,  // 44: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	74,  // 45: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	71,  // 46: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	71,  // 47: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	66,  // 48: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	75,  // 49: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	76,  // 50: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	77,  // 51: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 52: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	78,  // 53: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 54: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	79,  // 55: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	68,  // 56: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	80,  // 57: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	81,  // 58: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	81,  // 59: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	82,  // 60: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	33,  // 61: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	83,  // 62: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 63: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	81,  // 64: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	12,  // 65: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	68,  // 66: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	84,  // 67: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	66,  // 68: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 69: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	33,  // 70: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	32,  // 71: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	24,  // 72: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	23,  // 73: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	20,  // 74: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	19,  // 75: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	37,  // 76: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	15,  // 77: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	38,  // 78: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
-	16,  // 79: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	17,  // 80: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	85,  // 81: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	86,  // 82: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	21,  // 83: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	20,  // 84: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	33,  // 85: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	68,  // 86: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	87,  // 87: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	30,  // 88: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	28,  // 89: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	27,  // 90: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	26,  // 91: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	25,  // 92: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
-	30,  // 93: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	29,  // 94: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	88,  // 95: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	31,  // 96: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	89,  // 97: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	68,  // 98: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	90,  // 99: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	91,  // 100: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	68,  // 101: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	80,  // 102: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	92,  // 103: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	93,  // 104: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	94,  // 105: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	95,  // 106: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	35,  // 107: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	68,  // 108: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	36,  // 109: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	67,  // 110: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	41,  // 111: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	39,  // 112: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	96,  // 113: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	40,  // 114: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	24,  // 115: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	33,  // 116: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	39,  // 117: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	34,  // 118: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	80,  // 119: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	97,  // 120: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	43,  // 121: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	81,  // 122: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	66,  // 123: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	68,  // 124: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 125: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	84,  // 126: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	47,  // 127: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	98,  // 128: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	66,  // 129: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 130: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	68,  // 131: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	92,  // 132: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	67,  // 133: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	76,  // 134: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 135: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	82,  // 136: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	93,  // 137: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	32,  // 138: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	94,  // 139: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	96,  // 140: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	66,  // 141: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	75,  // 142: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	66,  // 143: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 144: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	68,  // 145: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	99,  // 146: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	68,  // 147: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	100, // 148: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 149: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	66,  // 150: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	101, // 151: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	152, // [152:152] is the sub-list for method output_type
-	152, // [152:152] is the sub-list for method input_type
-	152, // [152:152] is the sub-list for extension type_name
-	152, // [152:152] is the sub-list for extension extendee
-	0,   // [0:152] is the sub-list for field type_name
+	70,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	71,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	57,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
+	72,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	72,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	72,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	73,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	74,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	71,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	75,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	72,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	72,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	67,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	77,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	78,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	79,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	80,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	0,   // 56: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	81,  // 57: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	69,  // 58: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	82,  // 59: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	83,  // 60: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	83,  // 61: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	84,  // 62: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	33,  // 63: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	85,  // 64: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 65: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	83,  // 66: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	12,  // 67: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	69,  // 68: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	86,  // 69: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	67,  // 70: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 71: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	33,  // 72: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	32,  // 73: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	24,  // 74: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	23,  // 75: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	20,  // 76: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	19,  // 77: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	37,  // 78: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	15,  // 79: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	38,  // 80: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	16,  // 81: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	17,  // 82: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	87,  // 83: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	88,  // 84: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	21,  // 85: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	20,  // 86: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	33,  // 87: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	69,  // 88: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	89,  // 89: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	30,  // 90: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	28,  // 91: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	27,  // 92: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	26,  // 93: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	25,  // 94: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
+	30,  // 95: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	29,  // 96: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	90,  // 97: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	31,  // 98: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	91,  // 99: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	69,  // 100: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	92,  // 101: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	93,  // 102: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	69,  // 103: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	82,  // 104: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	94,  // 105: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	95,  // 106: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	96,  // 107: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	97,  // 108: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	35,  // 109: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	69,  // 110: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	36,  // 111: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	68,  // 112: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	41,  // 113: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	39,  // 114: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	98,  // 115: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	40,  // 116: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	24,  // 117: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	33,  // 118: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	39,  // 119: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	34,  // 120: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	82,  // 121: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	99,  // 122: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	43,  // 123: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	83,  // 124: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	67,  // 125: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 126: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 127: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	86,  // 128: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	47,  // 129: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	100, // 130: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	67,  // 131: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 132: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	69,  // 133: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	94,  // 134: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 135: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	77,  // 136: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 137: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	84,  // 138: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	95,  // 139: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	32,  // 140: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	96,  // 141: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	98,  // 142: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	67,  // 143: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 144: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	67,  // 145: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 146: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	69,  // 147: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	101, // 148: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	69,  // 149: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	102, // 150: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 151: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	67,  // 152: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	103, // 153: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	86,  // 154: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	155, // [155:155] is the sub-list for method output_type
+	155, // [155:155] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7459,7 +7569,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
