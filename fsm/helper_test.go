@@ -158,6 +158,8 @@ func body(t testing.TB, m applier) string {
 	add := func(r *statev1.Record) error {
 		if in := r.GetInstance(); in.GetLive() {
 			in.Missing = nil
+		} else if len(in.GetMissing()) > 0 && len(in.GetLost()) == 0 { // an identifier that has only marks
+			return nil
 		}
 		raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 		records = append(records, string(raw))

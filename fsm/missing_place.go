@@ -36,7 +36,7 @@ func (w *stepWay) markOf(req *request) *ownMark {
 	if i < 0 {
 		return nil
 	}
-	late := in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
+	late := in.missing[i].Reason == lack.Cause || in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
 	if !late && lack.OnlySameTime(in.missing[i], like) && w.p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return nil
 	}

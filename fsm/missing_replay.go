@@ -3,7 +3,9 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -38,4 +40,18 @@ func (o *orderSearch) followHistory() {
 			}
 		}
 	}
+}
+
+// excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still
+// excuses. Otherwise each replay would give them back to the timers.
+func (o *orderSearch) excuseAsBefore(r *replay) {
+	was, x := o.rec.live, excuser{o.judge, o.p, r.rec.key, r.rec.live}
+	if !was.possible.GetExcused() || len(x.in.missing) == 0 {
+		return
+	}
+	o.judge.expireLike(r, o.p, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		name := possible.OfFinding(f)
+		name.Reason = x.in.missing.Reason()
+		return o.isOver(d) && was.unproved().Has(name) && x.mayHaveMet(f)
+	})
 }

@@ -12,6 +12,9 @@ import (
 
 // expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
 func (o *orderSearch) expireAsBefore(r *replay) {
+	if o.judge.entry.level >= feature.OneStep {
+		o.excuseAsBefore(r)
+	}
 	if len(o.missed) == 0 {
 		return
 	}
@@ -46,12 +49,16 @@ func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) boo
 	if o.old.net(own, false) > 0 {
 		return true
 	}
+	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
+	return o.isOver(d) && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
+}
+
+// isOver reports whether a deadline of a replay is due, and none like it runs for the instance as it is.
+func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 	runs := func(other *statev1.RuleDeadline) bool {
 		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
 	}
-	isOver := d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
-	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
-	return isOver && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
+	return d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
 }
 
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -32,6 +35,7 @@ func (f avoided) strays() bool {
 // nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
 func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 	found, in := o.avoidedSince(plain, busy), o.best.rec.live
+	found = append(found, o.excusedOnlyIn(plain.best)...)
 	in.possible = withNames(in.possible, found)
 	for _, saved := range in.saved {
 		if saved.Seq > o.base.Seq { // the replay has made it
@@ -39,6 +43,21 @@ func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
+}
+
+// excusedOnlyIn returns the faults that a missing step explains in a replay, and that the best order lacks.
+func (o *orderSearch) excusedOnlyIn(r *replay) (list []avoided) {
+	kept := possible.List(o.best.rec.live.possible.GetDeviations())
+	for _, d := range possible.List(r.rec.live.possible.GetDeviations()).Of(ledger.LacksStep) {
+		for _, seq := range d.Seqs {
+			if o.draft.history.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
+				name := proto.CloneOf(d)
+				name.Seqs = []uint64{seq}
+				list = append(list, avoided{name: name, passing: seq})
+			}
+		}
+	}
+	return list
 }
 
 func withNames(old *statev1.Possibilities, faults []avoided) *statev1.Possibilities {
@@ -56,6 +75,7 @@ func withNames(old *statev1.Possibilities, faults []avoided) *statev1.Possibilit
 // too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
 func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoided) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
+	byTime := list
 	var before, leading, moved []avoided // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
@@ -70,7 +90,8 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 		if persists { // the move was for another race, if any
 			found = withAvoided(found, moved)
 		}
-		revealing := mended == 0 || !persists && slices.ContainsFunc(leading, avoided.strays)
+		nextRace := !persists && list[place] == byTime[place] // no step is still being passed
+		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoided.strays)
 		if !revealing { // a new fault is only one of the way
 			faults = slices.DeleteFunc(faults, func(f avoided) bool { return indexOfFault(before, f) < 0 })
 		}
@@ -87,11 +108,30 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 	return found
 }
 
-// losesAName reports whether a replay would end a possible deviation only because the present version lacks its rule, as during a rollout.
-func (o *orderSearch) losesAName() bool {
-	return slices.ContainsFunc(o.rec.live.unproved(), func(d *possible.Deviation) bool {
-		return d.Rule != "" && possible.Newest(d) >= firstAfter(o.base) && o.p.ruleSet.Index(d.Rule) < 0
-	})
+// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
+// step, as during a rollout.
+func (a *adopter) keepEarlierNames() {
+	for _, d := range a.was.unproved().Named() {
+		earlier := proto.CloneOf(d)
+		earlier.Seqs = slices.DeleteFunc(earlier.Seqs, func(seq uint64) bool { return seq > a.was.migrated || !a.isLoosened(d, seq) })
+		if len(earlier.Seqs) > 0 {
+			a.now.editPossible().Deviations = possible.List(a.now.possible.GetDeviations()).With(earlier)
+		}
+	}
+}
+
+// isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
+func (a *adopter) isLoosened(d *possible.Deviation, seq uint64) bool {
+	if d.Kind == ledger.Step {
+		t := transitionOf(d.Transition)
+		return a.p.allowsByName(t) || a.p.rollout != nil && a.p.rollout.bridge.allowsByName(t)
+	}
+	then, _ := a.versions.at(seq, a.p, nil)
+	change := rules.Compare(then.ruleSet, a.p.ruleSet)
+	if d.Kind == ledger.Timeout {
+		return !change.SameTimeout(d.Transition.GetFrom(), then.rules.timeout == a.p.rules.timeout)
+	}
+	return !change.SameRule(d.Rule)
 }
 
 // arrangement returns the indexes of the steps in the order of a replay.

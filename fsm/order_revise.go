@@ -83,7 +83,7 @@ func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *stat
 		s.expireLike(o.old, p, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.rules, d) != nil })
 	}
 	mayDiffer := firstAfter(base) <= was.migrated || s.wasSetBack(was, firstAfter(base))
-	if mayDiffer && (!o.reproduces() || o.losesAName()) {
+	if mayDiffer && !o.reproduces() {
 		return nil
 	}
 	if was.missing.AnyMerged() && o.losesAFinding() {

@@ -210,13 +210,14 @@ func (w *pieces) sum(shards ...*Shard) map[string]uint64 {
 					r.GetReport().Id = 0
 					sum[r.String()]++
 				case *statev1.Record_Deviation:
-					sum["deviation "+r.GetDeviation().GetTransition().String()] += r.GetDeviation().GetCount() + r.GetDeviation().GetConsequences().GetCount()
+					d := r.GetDeviation() // a piece owes what it has withdrawn of another's counts
+					sum["deviation "+d.GetTransition().String()] += d.GetCount() + d.GetConsequences().GetCount() - d.GetWithdrawn() - d.GetWithdrawnConsequences()
 				}
 				for _, t := range r.GetTally().GetTallies() {
-					sum["tally "+t.GetTransition().String()] += t.GetCount()
+					sum["tally "+t.GetTransition().String()] += t.GetCount() - t.GetWithdrawn()
 				}
 				for i, c := range r.GetSpec().GetRuleCounts() {
-					for what, n := range map[string]uint64{"passed": c.GetPassed(), "broken": c.GetBroken(), "overdue": c.GetOverdue(), "withdrawn": c.GetWithdrawn()} {
+					for what, n := range map[string]uint64{"passed": c.GetPassed() - c.GetPassedWithdrawn(), "broken": c.GetBroken(), "overdue": c.GetOverdue(), "withdrawn": c.GetWithdrawn()} {
 						sum[fmt.Sprint("rule ", i, what)] += n
 					}
 				}

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 
 	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -171,7 +172,8 @@ func (r *rule) holdsOver(st *Step, known []interval) (holds, decided bool) {
 // its action.
 func (c *check) decide(r *rule, m memory) value {
 	plain := r.holds(c.Step, m.values)
-	s := sight{rule: r, state: c.state, holes: c.Holes, missing: c.Holes.Missing(), key: m.key, searches: plain == truth(false)}
+	s := sight{rule: r, state: c.state, holes: c.Holes, missing: c.Holes.Missing(), searches: plain == truth(false)}
+	s.key = strings.Clone(m.key) // or the memory of each rule would move to the heap
 	if plain == truth(true) {
 		s.missing = s.missing.Where(func(m *statev1.MissingStep) bool { return len(m.Actions) > 0 })
 	}
@@ -182,7 +184,7 @@ func (c *check) decide(r *rule, m memory) value {
 	if holds, decided := r.holdsOver(c.Step, known); decided {
 		return truth(holds)
 	}
-	if plain == truth(false) && m.key != lostKey && why.text != marks.Rows {
+	if plain == truth(false) && why.text != marks.Rows {
 		c.suspicions = append(c.suspicions, Suspicion{r.Name, why.text})
 	}
 	return value{unknown: why}
