@@ -98,9 +98,34 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	}
 	p := m.spec(in.spec)
 	missing := p.missingStep(in, c, reason, arrived, m.closeness(p, in))
+	if m.level >= feature.OneStep && missing.EventTime != 0 {
+		missing.Until = min(missing.Until, in.overBy(missing, p.rules.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
+	}
 	if marks, isNew := m.withStep(in.missing, missing, c.GetRequestId()); isNew {
 		m.excuseBy(rec, p, marks)
 	}
+}
+
+// overBy returns by when a missing step had happened, as far as its time and the kept steps prove.
+// tolerance is how far the time of the missing step may be behind.
+func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
+	h, until := &in.history, m.EventTime+tolerance
+	if until >= m.Until {
+		return until
+	}
+	for _, seq := range h.upTo(in.latest(), h.len()) {
+		st := h.at(seq)
+		when := st.when(seq, 0)
+		follows := seq > 1 && st.happened() > m.EventTime+tolerance
+		if m.Version != nil {
+			follows = when.OnlyByVersion && when.Version[0] > *m.Version
+		}
+		if follows {
+			return max(until, when.NotAfter-1)
+		}
+		until = max(until, when.NotAfter)
+	}
+	return maxTime
 }
 
 // withStep returns some marks with that of one more step as the last, unless they have the step. id is that of its request.

@@ -165,6 +165,7 @@ func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r
 func (x excuser) pass(seq uint64, plain model.Transition, c lack.Crossing) {
 	t := x.in.history.at(seq).t
 	x.in.possible = c.After(x.in.possible, t.To)
+	x.noteOtherStates(seq)
 	if c.Explains() {
 		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(plain, seq))
 	}

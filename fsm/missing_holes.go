@@ -34,6 +34,24 @@ func (h *holes) MayHave(action string) bool {
 	return slices.Contains(h.x.in.possible.GetActions(), action)
 }
 
+// OtherStates implements rules.Holes.
+func (h *holes) OtherStates() []string {
+	if !h.x.in.history.has(h.seq) {
+		return nil
+	}
+	return h.x.in.history.at(h.seq).rare.GetOtherStates()
+}
+
+// noteOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
+func (x excuser) noteOtherStates(seq uint64) {
+	st, states := *x.in.history.at(seq), x.in.possible.GetStates()
+	if x.entry.level < feature.Bounds || slices.Equal(states, st.rare.GetOtherStates()) || !x.p.ruleSet.ChecksState(st.t.Action) {
+		return
+	}
+	st.editRare().OtherStates = states
+	x.in.history.set(seq, st)
+}
+
 // Since implements rules.Holes.
 func (h *holes) Since(seq uint64) int64 { return h.x.since(seq) }
 

@@ -80,6 +80,9 @@ func (r *rental) play(script string) {
 		case "recover":
 			r.apply(recoverCommand(r.now.UnixNano()))
 			continue
+		case "upgrade":
+			r.level = FeatureLevel
+			continue
 		case "retire":
 			r.retire()
 			continue

@@ -21,6 +21,8 @@ type Holes interface {
 	Missing() marks.Steps
 	// MayHave reports whether the marks without an action may stand for an action.
 	MayHave(action string) bool
+	// OtherStates returns the states besides its own in which the step may have ended.
+	OtherStates() []string
 	// Since returns the time from which a missing step may follow a step, or math.MinInt64.
 	Since(seq uint64) int64
 	// Earlier yields up to limit kept steps before this one, the latest first.
@@ -178,16 +180,30 @@ func (c *check) decide(r *rule, m memory) value {
 		s.missing = s.missing.Where(func(m *statev1.MissingStep) bool { return len(m.Actions) > 0 })
 	}
 	known, why := s.knownOf(m)
+	elsewhere := plain == truth(false) && len(s.missing) > 0 && c.mayHoldElsewhere(r, known)
+	if elsewhere {
+		why = cmp.Or(why, &cause{reason: MissingStep, field: c.Action, text: s.missing.Reason()})
+	}
 	if why == nil || plain.unknown != nil && !plain.unknown.isForWantOfStep() {
 		return plain
 	}
-	if holds, decided := r.holdsOver(c.Step, known); decided {
+	if holds, decided := r.holdsOver(c.Step, known); decided && !elsewhere {
 		return truth(holds)
 	}
 	if plain == truth(false) && why.text != marks.Rows {
 		c.suspicions = append(c.suspicions, Suspicion{r.Name, why.text})
 	}
 	return value{unknown: why}
+}
+
+// mayHoldElsewhere reports whether a rule may hold in another state that the step may have ended in.
+func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
+	return slices.ContainsFunc(c.Holes.OtherStates(), func(state string) bool {
+		st := *c.Step
+		st.To = state
+		holds, decided := r.holdsOver(&st, known)
+		return holds || !decided
+	})
 }
 
 // isForWantOfStep reports whether a value is unknown only because no earlier step has set it.
@@ -238,7 +254,7 @@ func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes Hole
 		return why != nil
 	}
 	switch {
-	case slices.ContainsFunc(r.when, inDoubt):
+	case slices.ContainsFunc(r.when, inDoubt), len(by) > 0 && slices.ContainsFunc(holes.OtherStates(), r.mayDifferIn):
 		return true
 	case !slices.ContainsFunc(r.code, inDoubt):
 		return false
@@ -250,6 +266,14 @@ func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes Hole
 	view.state, view.missing = state, holes.Missing()
 	return !view.staysFalse(f)
 }
+
+// mayDifferIn reports whether a rule that has applied to a step may have another result in another state.
+func (r *rule) mayDifferIn(state string) bool {
+	mayExempt := slices.ContainsFunc(r.when, isState) && r.selectsBy(&Step{To: state}, []string{"state"}) != truth(true)
+	return mayExempt || slices.ContainsFunc(r.code, isState)
+}
+
+func isState(in instruction) bool { return in.Op == "state" }
 
 // staysFalse reports whether a requirement is false for all that the values of its finding may truly have been.
 func (s sight) staysFalse(f *typesv1.Finding) bool {

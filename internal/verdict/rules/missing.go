@@ -87,3 +87,8 @@ func (d Data) HasNegative() bool {
 	}
 	return false
 }
+
+// ChecksState reports whether a rule for an action reads the state after its step.
+func (s *Set) ChecksState(action string) bool {
+	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.triggers && s.ReadsState(u.Name) })
+}

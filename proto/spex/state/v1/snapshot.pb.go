@@ -4363,7 +4363,9 @@ type RareEvidence struct {
 	// The step is dated before the beginning of its instance. From feature level 11 on.
 	Misdated bool `protobuf:"varint,17,opt,name=misdated,proto3" json:"misdated,omitempty"`
 	// The faults of the step about which a search for another order has given up. From feature level 12 on.
-	Undecided     []*UndecidedFault `protobuf:"bytes,18,rep,name=undecided,proto3" json:"undecided,omitempty"`
+	Undecided []*UndecidedFault `protobuf:"bytes,18,rep,name=undecided,proto3" json:"undecided,omitempty"`
+	// The other states that missing steps may have led to by the end of the step, if a rule reads that state. From feature level 12 on.
+	OtherStates   []string `protobuf:"bytes,19,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4520,6 +4522,13 @@ func (x *RareEvidence) GetMisdated() bool {
 func (x *RareEvidence) GetUndecided() []*UndecidedFault {
 	if x != nil {
 		return x.Undecided
+	}
+	return nil
+}
+
+func (x *RareEvidence) GetOtherStates() []string {
+	if x != nil {
+		return x.OtherStates
 	}
 	return nil
 }
@@ -7013,7 +7022,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\x9a\x05\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xbd\x05\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7037,7 +7046,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"progressed\x18\x10 \x01(\x03R\n" +
 	"progressed\x12\x1a\n" +
 	"\bmisdated\x18\x11 \x01(\bR\bmisdated\x12;\n" +
-	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\"e\n" +
+	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\x12!\n" +
+	"\fother_states\x18\x13 \x03(\tR\votherStates\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +

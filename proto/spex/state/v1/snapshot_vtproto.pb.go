@@ -2018,6 +2018,17 @@ func (m *RareEvidence) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.OtherStates) > 0 {
+		for iNdEx := len(m.OtherStates) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.OtherStates[iNdEx])
+			copy(dAtA[i:], m.OtherStates[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.OtherStates[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0x9a
+		}
+	}
 	if len(m.Undecided) > 0 {
 		for iNdEx := len(m.Undecided) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Undecided[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -4077,6 +4088,12 @@ func (m *RareEvidence) SizeVT() (n int) {
 	if len(m.Undecided) > 0 {
 		for _, e := range m.Undecided {
 			l = e.SizeVT()
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if len(m.OtherStates) > 0 {
+		for _, s := range m.OtherStates {
+			l = len(s)
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
@@ -10071,6 +10088,38 @@ func (m *RareEvidence) UnmarshalVT(dAtA []byte) error {
 			if err := m.Undecided[len(m.Undecided)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 19:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OtherStates", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.OtherStates = append(m.OtherStates, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

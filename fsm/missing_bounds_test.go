@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
+)
+
+// verdicts returns the accusations, and then each possible deviation as "name?reason".
+func (r *rental) verdicts() string {
+	r.outcome()
+	list := r.accusations()
+	v, _ := r.shard.Instance(rentalKey)
+	for _, d := range v.PossibleDeviations() {
+		list = append(list, d.Rule+d.GetTransition().GetAction()+"?"+d.Reason)
+	}
+	return strings.Join(list, " ")
+}
+
+// playPayroll plays a script from the last released level on if it has an upgrade.
+func playPayroll(t *testing.T, script string) *rental {
+	r := newRental(t, "payroll", FeatureLevel)
+	if strings.Contains(script, "upgrade") {
+		r = newRental(t, "payroll", feature.MissingSteps)
+	}
+	r.play(script)
+	return r
+}
+
+const (
+	hired   = "begin; hire t=2s"
+	adopted = "->employed mode=snapshot spec=rental t=2s"
+)
+
+func TestEachHoleLeavesTheSameKnown(t *testing.T) {
+	holes := []struct{ reason, script string }{
+		{lack.Adoption, adopted},
+		{lack.Gap, hired + "; claim n=1 t=3s; ->employed mode=resync spec=rental t=5s"},
+		{lack.Refused, hired + "; claim n=1 t=3s; pay missing=refused; claim missing=refused; lend missing=refused"},
+		{lack.Restore, hired + "; claim n=1 t=3s; restore"},
+	}
+	forget := strings.Repeat("; grant", 210)
+	for _, hole := range holes {
+		for steps, want := range map[string]string{
+			"pay n=3; pay n=4":                        "",
+			"pay n=3; pay n=3":                        "monthly",
+			"pay n=3; upgrade; pay n=3":               "monthly",
+			"claim n=1; approve n=2":                  "",
+			"claim n=2; approve n=2":                  "eyes",
+			"claim n=2; upgrade; approve n=2":         "eyes",
+			"claim n=2" + forget + "; approve n=2":    "eyes",
+			"lend n=5; repay n=5":                     "",
+			"lend n=5; repay n=6":                     "owed?" + hole.reason,
+			"lend n=5; upgrade; repay n=5":            "",
+			"lend n=5; upgrade; repay n=6":            "owed?" + hole.reason,
+			"pay n=3; migrate payroll; pay n=3":       "monthly",
+			"claim n=2; migrate payroll; approve n=2": "eyes",
+		} {
+			if got := playPayroll(t, hole.script+"; "+steps).verdicts(); got != want {
+				t.Errorf("%s, and %.60s: got %q, want %q", hole.reason, steps, got, want)
+			}
+		}
+	}
+	for _, hole := range holes[1:] {
+		for _, steps := range []string{"approve n=1", "upgrade; approve n=1"} {
+			if got := playPayroll(t, hole.script+"; "+steps).verdicts(); got != "eyes?"+hole.reason {
+				t.Errorf("a value from before the %s, and %s: got %q", hole.reason, steps, got)
+			}
+		}
+	}
+}
+
+func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
+	const takeTwice = "; take t=20s; take t=30s"
+	for _, tt := range []struct{ name, script, want string }{
+		{"one step counts once", hired + "; grant t=9s missing=dropped" + takeTwice, "granted granted?dropped"},
+		{"also if the news comes late", hired + takeTwice + "; pay n=1; grant t=9s missing=dropped", "granted granted?dropped"},
+		{"two steps with one time", hired + "; grant id=1 t=9s missing=refused; grant id=2 t=9s missing=refused" + takeTwice, "granted?refused"},
+		{"one step that is refused twice", hired + "; grant id=1 t=9s missing=refused; grant id=1 t=9s missing=refused" + takeTwice, "granted granted?refused"},
+		{"an older mark stands for any number", hired + "; grant t=9s missing=dropped; upgrade" + takeTwice, "granted?dropped"},
+		{"one step moves once", hired + "; promote t=9s missing=dropped; leave t=20s", "leave"},
+		{"also past a close step", hired + "; promote t=9s missing=dropped; grant t=9.5s; leave t=20s", "leave"},
+		{"also without an action", hired + "; - id=1 t=9s missing=skipped; leave t=20s", "leave"},
+		{"two steps move twice", hired + "; promote t=8s missing=dropped; promote t=9s missing=dropped; leave t=20s", "leave?dropped"},
+		{"a rule that reads a state in doubt", hired + "; promote t=9s missing=dropped; audit n=7 t=20s", "rank?dropped"},
+		{"and the news comes late", hired + "; audit n=7 t=20s; grant; promote t=9s missing=dropped", "rank?dropped"},
+		{"not if the state is certain", hired + "; grant t=9s missing=dropped; audit n=7 t=20s", "rank"},
+		{"late news of a value that was replaced", hired + "; claim n=1 t=20s; approve n=1 t=30s; grant; claim t=9s missing=dropped", "eyes"},
+		{"the same with versions", hired + "; claim n=1 v=2 t=20s; approve n=1 v=3 t=30s; claim v=1 t=9s missing=refused", "eyes"},
+		{"unless its version is the higher", hired + "; claim n=1 v=1 t=20s; approve n=1 v=3 t=30s; claim v=2 t=9s missing=refused", "eyes?refused"},
+		{"a step without a key", hired + "; pay n=3; pay; pay n=3", "monthly"},
+		{"steps before a gap count", hired + "; pay n=3; ->senior mode=resync spec=rental; pay n=3", "monthly"},
+		{"unless the instance has gone back", hired + "; pay n=3; ->new mode=resync spec=rental; hire; pay n=3", ""},
+		{"a late step finds what an older level has not", adopted + "; pay n=3 t=10s; pay n=3 t=20s; upgrade; grant t=15s", "monthly"},
+
+		{"a cause that never comes", "begin; grant id=2 after=1 t=20s; wait", "grant?cause"},
+		{"without times", "begin; grant id=2 after=1; wait", "grant?cause"},
+		{"not a later step", hired + "; grant id=2 after=1 t=20s; wait; hire t=1h", "hire"},
+		{"it comes after all", "begin; grant id=2 after=1 t=20s; wait; hire id=1 t=10s", ""},
+		{"and explains nothing", hired + "; take id=2 after=1 t=20s; wait; pay n=1 id=1 t=10s", "granted"},
+		{"its action is known", hired + "; pay id=1 t=10s missing=dropped; take id=2 after=1 t=20s; wait", "granted"},
+		{"a step before its beginning", "hire t=2s; begin; grant t=20s", "grant?refused"},
+		{"that is sent again", "hire id=1 t=2s; begin; grant t=20s; hire id=1 t=2s", ""},
+		{"that explains nothing", "promote t=2s; begin; grant t=20s", "grant"},
+	} {
+		if got := playPayroll(t, tt.script).verdicts(); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// A fault lies between any two marks, so each merged mark spans one. The late steps have the steps replayed.
+func TestManyMarksWithdrawNoProvedFinding(t *testing.T) {
+	const rounds = lack.MaxSteps + 8
+	for name, end := range map[string]string{
+		"in order":       "grant t=590s",
+		"a late step":    "grant t=4s",
+		"a late mark":    "claim t=4s missing=dropped",
+		"with no replay": "grant; claim t=4s missing=dropped",
+	} {
+		r := playPayroll(t, hired)
+		for at := 10; at <= 10*rounds; at += 10 {
+			r.play(fmt.Sprintf("claim t=%ds missing=dropped; claim n=1 t=%ds; approve n=1 t=%ds", at, at+3, at+6))
+		}
+		r.play(end)
+		if got := strings.Fields(r.verdicts()); !slices.Equal(got, slices.Repeat([]string{"eyes"}, rounds)) {
+			t.Errorf("%s: got %d of %d findings: %v", name, len(r.accusations()), rounds, got)
+		}
+	}
+}
+
+func TestMergedMarksKeepTheirNumber(t *testing.T) {
+	r := playPayroll(t, hired)
+	for i := range 2 * lack.MaxSteps {
+		r.play(fmt.Sprintf("grant t=%ds missing=dropped; lend t=%ds missing=dropped", 10+i, 10+i))
+	}
+	r.play("take" + strings.Repeat("; take", 2*lack.MaxSteps))
+	if got := r.verdicts(); got != "granted granted?dropped" {
+		t.Errorf("got %q, want only the last step accused", got)
+	}
+}
+
+func TestAnUncheckedRuleNamesItsCauseAndCure(t *testing.T) {
+	for script, reason := range map[string]string{
+		adopted:                              lack.Adoption,
+		adopted + "; upgrade":                lack.Adoption,
+		hired + "; pay":                      lack.NoKey,
+		hired + "; pay; upgrade":             lack.NoKey,
+		hired + "; ->senior mode=resync spec=rental": lack.Gap,
+	} {
+		v, _ := playPayroll(t, script+"; pay n=1").shard.Instance(rentalKey)
+		st, _ := v.Step(v.Seq)
+		if got := st.Findings.List()[0].Explanation; !strings.Contains(got, lack.Why(reason)+". To check the rule, "+lack.Cure(reason)) {
+			t.Errorf("%s: %s", script, got)
+		}
+	}
+}
