@@ -35,6 +35,7 @@ type RestoreOptions struct {
 	ResetTime bool
 	// NothingLost says that the old cluster has stored no step since the backup. Otherwise the instances that were under way are
 	// marked as lacking a step. A whole backup from below feature level 11 gets these marks only with StepsLost.
+	// With a partial backup, NothingLost is about the shards that it has, and needs feature level 12.
 	NothingLost, StepsLost bool
 	// MissingFrom has older backups of the same cluster, or is the folder of one. Each shard that a partial backup lacks comes from
 	// the newest one that has it. With MissingEmpty, a shard that none has begins empty.
@@ -66,8 +67,10 @@ func (o RestoreOptions) marksInstances(m *Manifest, level uint32, partial bool) 
 	switch {
 	case o.NothingLost && o.StepsLost:
 		return false, errors.New("--nothing-lost and --steps-lost contradict each other: leave out one of them")
+	case o.NothingLost && partial && level < feature.Recovery:
+		return false, fmt.Errorf("it is a partial backup, and below feature level %d all shards or none are marked: leave out --nothing-lost", feature.Recovery)
 	case o.NothingLost && partial:
-		return false, errors.New("it is a partial backup, so steps are lost: leave out --nothing-lost")
+		return true, nil
 	case o.StepsLost && level < feature.MissingSteps:
 		return false, feature.Refusal("--steps-lost needs", feature.MissingSteps, level, feature.UpgradeAll)
 	case o.NothingLost, level < feature.MissingSteps:
@@ -120,6 +123,9 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	}
 	found.restore.Backup = append(sum[:], hashOf(standIns)...)
 	found.restore.StepsLost = marks
+	if opts.NothingLost {
+		found.restore.LostSlots = lostSlots(standIns)
+	}
 	if reset == nil {
 		warnIfAhead(found.restore, status, opts)
 	} else if err := reset.restore(found.restore, opts); err != nil {

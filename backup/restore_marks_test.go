@@ -21,6 +21,7 @@ func TestWhichRestoreMarksInstances(t *testing.T) {
 		"an earlier cluster":          {backup: 10, cluster: 10},
 		"an earlier cluster, marked":  {opts: RestoreOptions{StepsLost: true}, backup: 10, cluster: 10, says: "feature level 11"},
 		"partial, and nothing lost":   {opts: RestoreOptions{NothingLost: true}, backup: 11, cluster: 11, partial: true, says: "partial"},
+		"only the missing shards":     {opts: RestoreOptions{NothingLost: true}, backup: 11, cluster: 12, partial: true, marks: true},
 		"both options":                {opts: RestoreOptions{NothingLost: true, StepsLost: true}, backup: 11, cluster: 11, says: "contradict"},
 	} {
 		var said string

@@ -122,6 +122,15 @@ func hashOf(standIns []*standIn) []byte {
 	return h.Sum(nil)
 }
 
+// lostSlots returns the slots of the shards that a backup lacks.
+func lostSlots(standIns []*standIn) (list []*statev1.SlotRange) {
+	for _, in := range standIns {
+		slots := in.Slots.span()
+		list = append(list, &statev1.SlotRange{First: slots.First, Last: slots.End - 1, Shard: in.Shard})
+	}
+	return list
+}
+
 // scan passes on the records that belong to the missing shard. In a split, what was counted stays with the shard that keeps the first
 // slot. So the partial backup has those counts already, unless it lacks that very shard.
 func (in *standIn) scan(ctx context.Context, progress Progress, v visitor) error {

@@ -79,7 +79,7 @@ func loseShard(t *testing.T, shard uint32, empty bool) {
 
 	fresh := Start(t, Options{Nodes: 1, Shards: 2, Replicas: 1})
 	cl = fresh.Client()
-	opts := backup.RestoreOptions{Progress: silent}
+	opts := backup.RestoreOptions{Progress: silent, NothingLost: true}
 	if _, err := backup.Restore(t.Context(), cl, dir, partial.Name, opts); err == nil || !strings.Contains(err.Error(), fmt.Sprint("lacks shard ", shard)) {
 		t.Fatalf("a restore without a choice: %v", err)
 	}
@@ -113,6 +113,9 @@ func loseShard(t *testing.T, shard uint32, empty bool) {
 			}
 		} else if state := got.GetInstance().GetState(); state != want {
 			t.Errorf("%s is in the state %q, want %q: %v", id, state, want, err)
+		}
+		if marked := got.GetInstance().GetLacksStep(); marked != (outdated[id] != "") {
+			t.Errorf("%s lacks a step: %v", id, marked)
 		}
 	}
 	if lost == 0 || lost == walkers {

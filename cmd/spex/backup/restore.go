@@ -49,7 +49,8 @@ the reporters before the backup, and restore with --nothing-lost. A backup from
 below feature level 11 gets the marks only with --steps-lost.
 
 A partial backup needs --missing-from or --missing-empty for the shards that it
-lacks. 'spex deviations' then lists the loss as not checked.
+lacks. 'spex deviations' then lists the loss as not checked. With --nothing-lost,
+only the instances of these shards are marked.
 
 If 'spex cluster status' said that the time in the Raft log is ahead of the
 cluster's clock, correct the clocks, and restore with --reset-time.`,
