@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/diskstate"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/shard"
 )
@@ -72,6 +73,8 @@ func (h *raftGroups) Open(cfg shard.Config) (group, error) {
 		bytes, entries := st.LogBytes()
 		return int64(bytes), entries
 	}, Returned: st.Returned(), State: cfg.Stores.State}
+	state, _ := cfg.Machine.(*diskstate.Machine)
+	cfg.BeforeServing = recoveryLogger{h.node, st, state}.beforeServing
 	h.node.cfg.Attach(cfg.ID, &cfg)
 	g, err := h.host.Open(cfg)
 	if err != nil {

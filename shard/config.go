@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/effort"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // Limits that hold for every group unless its Config says otherwise.
@@ -154,6 +155,9 @@ type Config struct {
 	// BeforeLead is called before a new leader stamps its first entry, so that the owner can check Now. The group has no leader
 	// that serves until BeforeLead returns. It may be nil.
 	BeforeLead func(context.Context)
+	// BeforeServing is called when a leader has applied its command Lead. A new leader serves only once it has returned nil, and
+	// tries again after an error. propose applies a command meanwhile, and also returns a refusal. It may be nil.
+	BeforeServing func(ctx context.Context, g *Group, propose func(*statev1.Command) error) error
 	// FeatureLevel is the feature level that a replica needs to apply the entries which
 	// this node proposes. Group.SetFeatureLevel changes it for later entries.
 	FeatureLevel uint32

@@ -157,25 +157,44 @@ func (g *Group) proposeLead() error {
 	}
 	term, level := g.raft.CurrentTerm(), g.featureLevel.Load()
 	lead := &statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{Term: term, NodeId: g.cfg.NodeID}}}
-	data, err := proto.Marshal(lead)
+	index, err := g.proposeInTerm(term, lead)
 	if err != nil {
-		return fmt.Errorf("encode the command Lead: %w", err)
+		return fmt.Errorf("the command Lead: %w", err)
 	}
-	index, resp, failed := g.proposeEntry([][]byte{data})
-	if failed != nil {
-		return failed
+	if g.cfg.BeforeServing != nil {
+		err = g.cfg.BeforeServing(g.ctx, g, func(cmd *statev1.Command) error {
+			_, err := g.proposeInTerm(term, cmd)
+			return err
+		})
 	}
-	if resp.term != term {
-		return fmt.Errorf("the command Lead for term %d was written in term %d", term, resp.term)
-	}
-	if len(resp.results) != 1 {
-		return fmt.Errorf("the machine returned %d results for the command Lead, but must return one", len(resp.results))
-	}
-	if refusal := resp.results[0].Err; refusal != nil {
-		return fmt.Errorf("the machine refused the command Lead: %w", refusal)
+	if err != nil {
+		return err
 	}
 	g.leadTerm.Store(term)
 	g.leadLevel = level
 	g.cfg.Logger.Debug("this node leads the group", "term", term, "index", index)
 	return nil
+}
+
+// proposeInTerm commits and applies a command past the queue, which waits until the leader serves.
+func (g *Group) proposeInTerm(term uint64, cmd *statev1.Command) (index uint64, err error) {
+	if g.ctx.Err() != nil {
+		return 0, g.closedError()
+	}
+	data, err := proto.Marshal(cmd)
+	if err != nil {
+		return 0, fmt.Errorf("encode: %w", err)
+	}
+	index, resp, failed := g.proposeEntry([][]byte{data})
+	switch {
+	case failed != nil:
+		return 0, failed
+	case resp.term != term:
+		return 0, fmt.Errorf("it is for term %d, and was written in term %d", term, resp.term)
+	case len(resp.results) != 1:
+		return 0, fmt.Errorf("the machine returned %d results, but must return one", len(resp.results))
+	case resp.results[0].Err != nil:
+		return 0, fmt.Errorf("the machine refused it: %w", resp.results[0].Err)
+	}
+	return index, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/notes"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -77,12 +79,22 @@ func (s *Sender) lead(ctx context.Context, c Cluster) error {
 		news: make(chan *spexv1.WatchResponse), ended: make(chan error, 1), posted: make(chan result, 1), losses: make(chan []digest.Loss),
 		alerts: alerts{active: map[alertKey]*activeAlert{}, sent: make(chan error, 1)}, settling: newSettling(state),
 	}
+	skipLostNumbers(w.digest.State(), c)
 	w.trackAlerts(w.digest.State().GetTopics()...)
 	w.forgetMuted()
 	req := s.watchRequest(c, w.digest.State().GetCursor())
 	tasks.Go(func() { w.ended <- w.watch(ctx, req) })
 	tasks.Go(func() { s.watchLosses(ctx, c, w.losses) })
 	return w.run(ctx, &tasks)
+}
+
+// skipLostNumbers lets the numbers of messages go on from the time of the catalog's last recovery. The catalog may have forgotten
+// messages, and a receiver ignores an id that it has seen.
+func skipLostNumbers(state *statev1.NotifyState, c Cluster) {
+	at, err := strconv.ParseUint(string(c.Note(notes.CatalogRecovered)), 10, 64)
+	if err == nil { // else there was no recovery
+		state.LastMessage = max(state.LastMessage, at/uint64(time.Millisecond))
+	}
 }
 
 // watchRequest returns the request for the reports after a cursor. Without a cursor, they begin now. But in a blank cluster they
@@ -168,7 +180,7 @@ func (w *session) take(ctx context.Context, r *spexv1.WatchResponse) {
 		w.keepWithin(now, keepEvery) // also if the report does not count: the next leader continues behind it
 	}
 	for _, gap := range r.GetGaps() {
-		w.log.Warn("reports were dropped before notifications counted them: raise report_retention", "shard", gap.GetShard(), "after", gap.GetAfterId(), "through", gap.GetThroughId())
+		w.log.Warn("reports were dropped before notifications counted them: raise report_retention, unless the group was recovered", "shard", gap.GetShard(), "after", gap.GetAfterId(), "through", gap.GetThroughId())
 	}
 	w.settling.advance(r.GetCursor())
 }

@@ -48,7 +48,8 @@ func (g *Group) Recover(dry bool) (*Recovery, error) {
 	if err != nil || dry {
 		return r, err
 	}
-	if err := errors.Join(g.stable.SetUint64(recoveredKey, uint64(time.Now().UnixNano())), g.stable.SetUint64(raftTermKey, r.Term)); err != nil {
+	now := uint64(time.Now().UnixNano())
+	if err := errors.Join(g.stable.SetUint64(recoveredKey, now), g.stable.SetUint64(unloggedKey, now), g.stable.SetUint64(raftTermKey, r.Term)); err != nil {
 		return nil, fmt.Errorf("recover group %d: %w", g.id, err)
 	}
 	conf := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self.ID, Address: self.Address}}}
@@ -60,12 +61,20 @@ func (g *Group) Recover(dry bool) (*Recovery, error) {
 	return r, nil
 }
 
-// recoveredKey has the time of the last call of Recover.
-var recoveredKey = []byte("SpexRecovered")
+// recoveredKey has the time of the last call of Recover. So has unloggedKey, until RecoveryLogged.
+var recoveredKey, unloggedKey = []byte("SpexRecovered"), []byte("SpexRecoveryUnlogged")
 
 // Recovered returns when this replica was last recovered, in Unix nanoseconds, or 0.
-func (g *Group) Recovered() (int64, error) {
-	at, err := g.stable.GetUint64(recoveredKey)
+func (g *Group) Recovered() (int64, error) { return g.timeOf(recoveredKey) }
+
+// UnloggedRecovery is like Recovered, but returns 0 once RecoveryLogged was called.
+func (g *Group) UnloggedRecovery() (int64, error) { return g.timeOf(unloggedKey) }
+
+// RecoveryLogged durably notes that the group's log has all that follows from the last recovery.
+func (g *Group) RecoveryLogged() error { return g.stable.SetUint64(unloggedKey, 0) }
+
+func (g *Group) timeOf(key []byte) (int64, error) {
+	at, err := g.stable.GetUint64(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return 0, nil
 	}

@@ -20,6 +20,9 @@ const (
 	unrecorded = "unrecorded"
 )
 
+// byRecovery is the text of a part about restored instances whose shard was recovered.
+const byRecovery = "recovery"
+
 // DoubtParts returns the parts for the doubts of a shard. definition returns a version of a specification, the newest for 0, or nil.
 func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint64) *typesv1.Specification) (parts []*spexv1.BlindSpot) {
 	found := map[[4]string]*spexv1.BlindSpot{}
@@ -58,6 +61,9 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 			doubt(Restored, "", true)
 			part(inDoubt, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
 		}
+		if d.Restored && d.Recovered {
+			part(inDoubt, d.Spec, "", Restored).Text = byRecovery
+		}
 		for _, rule := range d.Unreported {
 			part(unrecorded, d.Spec, rule, "").Count += d.Instances
 		}
@@ -94,16 +100,20 @@ func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
 // restoredSpots returns the blind spot for the instances of a specification that a restore has marked, if there are any.
 func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
+	loss := "The restore at %s has lost the steps since its backup"
 	for _, part := range f.BlindSpots {
 		if part.Kind == inDoubt && part.Reason == Restored && part.Spec == spec {
 			b.Count += part.Instances
 			b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.LastTime)))
+			if part.Text == byRecovery {
+				loss = "The recovery of a shard at %s may have lost steps"
+			}
 		}
 	}
 	if b.Count == 0 || nanos(b.LastTime) < nanos(req.GetSince()) {
 		return nil
 	}
-	b.Text = fmt.Sprintf("The restore at %s has lost the steps since its backup: %s under way may lack a step.",
+	b.Text = fmt.Sprintf(loss+": %s under way may lack a step.",
 		b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"), wording.Count(b.Count, "instance"))
 	return []*spexv1.BlindSpot{b}
 }
