@@ -34,34 +34,34 @@ func TestARolloutOutlastsARestore(t *testing.T) {
 
 // A finish installs its version on each shard. An abort returns to a version that the shard has already.
 func TestAStepMayArriveAfterItsRollout(t *testing.T) {
-	for end, otherWay := range map[spexv1.RolloutAction]string{
-		spexv1.RolloutAction_ROLLOUT_ACTION_FINISH: "tick",
-		spexv1.RolloutAction_ROLLOUT_ACTION_ABORT:  "tock",
-	} {
-		inBubble(t, func(t *testing.T) {
-			cl := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1}).Client()
-			must := func(_ any, err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(end, err)
-				}
+	t.Run("finish", func(t *testing.T) { playLateStep(t, spexv1.RolloutAction_ROLLOUT_ACTION_FINISH, "tick") })
+	t.Run("abort", func(t *testing.T) { playLateStep(t, spexv1.RolloutAction_ROLLOUT_ACTION_ABORT, "tock") })
+}
+
+func playLateStep(t *testing.T, end spexv1.RolloutAction, otherWay string) {
+	inBubble(t, func(t *testing.T) {
+		cl := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1}).Client()
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(end, err)
 			}
-			change := func(action spexv1.RolloutAction, document string) {
-				resp, err := cl.ChangeRollout(testContext(t), &spexv1.ChangeRolloutRequest{Spec: "counter", Action: action, Document: document})
-				must(resp, err)
-				must(cl.MigrateMatching(testContext(t), "counter", resp.GetWhere()))
-			}
-			applyCounter(t, cl, "model: specification\n")
-			must(cl.Init(testContext(t), "counter", "c"))
-			change(spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN, "{name: counter, model: specification, transitions: [[up, tock, up]]}")
-			during := time.Now()
-			time.Sleep(time.Second)
-			change(end, "")
-			must(cl.Transition(testContext(t), "c", otherWay, "", client.WithEventTime(during)))
-			resp, err := cl.Transition(testContext(t), "c", otherWay, "", client.WithEventTime(time.Now()))
-			if resp.GetConformance() != "forbidden" {
-				t.Errorf("%s after %v: %v, %v", otherWay, end, resp, err)
-			}
-		})
-	}
+		}
+		change := func(action spexv1.RolloutAction, document string) {
+			resp, err := cl.ChangeRollout(testContext(t), &spexv1.ChangeRolloutRequest{Spec: "counter", Action: action, Document: document})
+			must(resp, err)
+			must(cl.MigrateMatching(testContext(t), "counter", resp.GetWhere()))
+		}
+		applyCounter(t, cl, "model: specification\n")
+		must(cl.Init(testContext(t), "counter", "c"))
+		change(spexv1.RolloutAction_ROLLOUT_ACTION_BEGIN, "{name: counter, model: specification, transitions: [[up, tock, up]]}")
+		during := time.Now()
+		time.Sleep(time.Second)
+		change(end, "")
+		must(cl.Transition(testContext(t), "c", otherWay, "", client.WithEventTime(during)))
+		resp, err := cl.Transition(testContext(t), "c", otherWay, "", client.WithEventTime(time.Now()))
+		if resp.GetConformance() != "forbidden" {
+			t.Errorf("%s after %v: %v, %v", otherWay, end, resp, err)
+		}
+	})
 }
