@@ -142,8 +142,12 @@ func (j *stepJudge) ruleByBridge(t model.Transition, req request) ruling {
 
 // checkLatest is rules.Set.Check for the latest step of an instance.
 func (p *specState) checkLatest(in *instance, st *rules.Step) rules.Result {
-	if p.rollout != nil && p.rollout.covers(in, in.history.at(st.Seq)) {
-		return p.rollout.waiver.Check(in.rules, st)
+	switch e, h := p.rollout, &in.history; {
+	case e == nil:
+	case e.covers(in, h.at(st.Seq)):
+		return e.waiver.Check(in.rules, st)
+	case in.migrated == 0 && h.has(1) && e.covers(in, h.at(1)): // it would have stayed with the bridge, had it arrived in time
+		return e.waiver.CheckAfter(in.rules, st)
 	}
 	return p.ruleSet.Check(in.rules, st)
 }

@@ -29,6 +29,7 @@ func TestTheEndOfARollout(t *testing.T) {
 		counts   = direct + "rules: [{name: next, action: note, require: data.n == last.n + 1}]"
 		every    = direct + "rules: [{name: zero, action: repay, for_every: [k], require: last.n == 0}]"
 		needsVet = vetted + "rules: [{name: vetted, action: repay, require: count.vet == 1}]"
+		tagged   = direct + "rules: [{name: tagged, action: lend, require: has(meta.k)}]"
 		soon     = direct + "rules: [{name: soon, action: lend, expect: [note], within: 1h}]"
 	)
 	for _, c := range []struct{ name, old, next, story, want string }{
@@ -63,6 +64,9 @@ func TestTheEndOfARollout(t *testing.T) {
 		{"both forms of a rule", below9, below5, "init; OPEN; queue note n=9; FINISH; FLUSH", "small"},
 		{"a rule after an abort", below5, below9, "init; OPEN; queue note n=7; ABORT; FLUSH", ""},
 		{"a renamed rule", below5, renamed, "init; OPEN; queue note n=7; FINISH; FLUSH", "little"},
+		{"behind a step that a new rule forbids", direct, below5, "init; OPEN; queue ask; note n=7; lend; FINISH; FLUSH; repay", ""},
+		{"new metadata", direct, tagged, "OPEN; queue init; FINISH; FLUSH; ask; lend", "tagged?"},
+		{"new metadata after the end", direct, tagged, "OPEN; FINISH; init; ask; lend", "tagged"},
 		{"a new total", direct, needsVet, "OPEN; queue init; queue ask; queue lend; FINISH; FLUSH; repay", "vetted?"},
 		{"a new deadline", direct, soon, "OPEN; queue init; queue ask; queue lend; FINISH; FLUSH", ""},
 		{"a new deadline after the end", direct, soon, "OPEN; queue init; queue ask; FINISH; FLUSH; lend", "soon"},
@@ -71,6 +75,8 @@ func TestTheEndOfARollout(t *testing.T) {
 		{"an outdated previous value", direct, counts, "init; OPEN; ask n=1; lend; FINISH; note n=3; note n=4", "next?"},
 		{"a previous value that a late step outdates", direct, counts, "OPEN; queue init; queue ask n=1; queue lend; FINISH; FLUSH; note n=3", "next?"},
 		{"a previous value from after the end", direct, counts, "init; OPEN; ask n=1; FINISH; note n=2; note n=4", "next"},
+		{"a previous value, behind a step after the end", direct, counts, "init; OPEN; ask n=1; queue lend; FINISH; note n=3; repay; FLUSH", "next?"},
+		{"a previous value, behind a step before the end", direct, counts, "init; OPEN; queue ask; lend n=1; FINISH; FLUSH; repay", "too_late lend?"},
 		{"an outdated key", direct, every, "init; OPEN; ask k=a n=1; lend; FINISH; repay", "zero?"},
 
 		{"a missing step of the old way", direct, vetted, "init; ask; OPEN; queue drop lend; FINISH; FLUSH; repay", "repay?"},

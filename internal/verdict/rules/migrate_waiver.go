@@ -20,6 +20,8 @@ type Waiver struct {
 	waived []*rule
 	// unfed is the set of the waived rules that remember what the other code need not have reported.
 	unfed uint64
+	// ofMeta has the waived conditions that read metadata.
+	ofMeta []*rule
 }
 
 // Waive prepares the Waiver of a version for the steps of a bridge.
@@ -31,6 +33,9 @@ func Waive(own, bridge *Set) *Waiver {
 			continue
 		}
 		w.waived = append(w.waived, r)
+		if len(r.Expect) == 0 && len(NeedsOf(r.Rule).Meta) > 0 {
+			w.ofMeta = append(w.ofMeta, r)
+		}
 		if fromBridge.rebuilds(r) {
 			w.unfed |= r.bit()
 		}
@@ -67,9 +72,8 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	wasBroken := state.GetBroken()
 	res := w.lenient.Check(state, st)
 	for _, r := range w.waived {
-		isBroken := func(f *typesv1.Finding) bool { return f.Kind == Broken && f.Rule == r.Name }
 		switch twin := bridge.Index(r.Name); {
-		case slices.ContainsFunc(byBridge.Findings, isBroken):
+		case slices.ContainsFunc(byBridge.Findings, r.isBroken):
 		case len(r.Expect) > 0 && twin >= 0 && slices.Contains(r.Actions, st.Action):
 			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
 		case res.Passed&r.bit() == 0:
@@ -85,6 +89,22 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	}
 	return res
 }
+
+// CheckAfter is Set.Check for a later step of an instance that began during the rollout. The other code may have given the metadata, so
+// a waived rule that reads metadata is only possibly broken.
+func (w *Waiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
+	wasBroken := state.GetBroken()
+	res := w.toBridge.from.Check(state, st)
+	for _, r := range w.ofMeta {
+		if slices.ContainsFunc(res.Findings, r.isBroken) {
+			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: noTotals, Text: marks.Rollout})
+			res.Suspicions = append(res.Suspicions, Suspicion{Rule: r.Name, Reason: marks.Rollout})
+		}
+	}
+	return res
+}
+
+func (r *rule) isBroken(f *typesv1.Finding) bool { return f.Kind == Broken && f.Rule == r.Name }
 
 func (r *rule) isSuspected(s Suspicion) bool { return s.Rule == r.Name }
 
