@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/reference"
+	"github.com/spexio/spex/internal/verdict/lack"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -64,7 +65,8 @@ func (c *comparison) shrunk() *comparison {
 			l := *best.life
 			l.Steps = slices.Concat(l.Steps[:max(end-n, 1)], l.Steps[end:])
 			lacksCause := func(st reference.Step) bool { return st.Cause != 0 && l.step(st.Cause).Number == 0 }
-			if slices.ContainsFunc(l.Steps, lacksCause) {
+			isFrame := func(st reference.Step) bool { return st.Process == "" && (st.Hole || st.Action != reference.Look) }
+			if slices.ContainsFunc(l.Steps, lacksCause) || slices.ContainsFunc(best.Steps[max(end-n, 1):end], isFrame) {
 				continue
 			}
 			if next := compare(c.t, &l, coverage{}); slices.Contains(next.wrong, first) && len(next.plain) <= len(best.plain) {
@@ -97,7 +99,8 @@ func (c *comparison) checkAccusations() {
 // checkProvable demands that each provable fault is a deviation. After a hole, or where the search in a busy life has given up, it
 // may be a possible deviation.
 func (c *comparison) checkProvable() {
-	gaveUp := c.busy && slices.ContainsFunc(c.got.instance.GetPossibleDeviations(), isForTheLimit)
+	searchesMuch := c.busy || c.overlapping
+	gaveUp := searchesMuch && slices.ContainsFunc(c.got.instance.GetPossibleDeviations(), isForTheLimit)
 	if c.countHoles() == 0 && !gaveUp && !c.Allows(c.got.accused) {
 		c.fail("each history has a fault that is no deviation")
 	}
@@ -108,11 +111,17 @@ func (c *comparison) checkProvable() {
 	whole := reference.Read(c.Start, steps...)
 	for _, f := range c.want.Provable {
 		place := c.placeOf(f)
+		if place != withoutHole && !whole.Has(f) {
+			place = ofHole
+		}
 		c.seen["provable "+place]++
+		if place == afterHole { //DEBUG
+			fmt.Println("SHARE", c.name, c.specification.Name, f.Kind, map[bool]string{true: "-", false: f.Name}[f.Kind == "forbidden"], c.got.accused.Has(f), whole.Has(f)) //DEBUG
+		} //DEBUG
 		switch {
 		case c.got.accused.Has(f):
 			c.seen["found "+place]++
-		case place == withoutHole, c.busy && !gaveUp:
+		case place == withoutHole, searchesMuch && !gaveUp:
 			c.fail("%v is provable, but is no deviation", f)
 		case !c.isNamed(f) && (whole.Has(f) || !slices.ContainsFunc(c.plain, c.isNamed)): // else it only follows from a hole
 			c.fail("%v is provable, but is neither a deviation nor a possible one", f)
@@ -122,19 +131,21 @@ func (c *comparison) checkProvable() {
 
 func isForTheLimit(p *typesv1.PossibleDeviation) bool { return p.GetReason() == "search_limit" }
 
-// placeOf returns the place of a fault. Spex lets a mark stand for any number of steps within the tolerance.
+// placeOf returns the place of a fault.
 func (c *comparison) placeOf(f reference.Fault) string {
 	at := c.step(f.Step).Time
 	precedes := func(st reference.Step) bool { return st.Hole && st.Time <= at+st.Tolerance }
 	switch {
 	case c.busy && c.delayed == 0:
 		return inStallingLives
-	case c.busy:
+	case c.busy, c.overlapping:
 		return inBusyLives
 	case !slices.ContainsFunc(c.Steps, precedes):
 		return withoutHole
-	case c.hasManyHoles():
+	case c.countHoles() > lack.MaxSteps:
 		return afterManyHoles
+	case c.countHoles() > 1:
+		return afterHoles
 	}
 	return afterHole
 }
@@ -208,9 +219,6 @@ func (c *comparison) checkCounts() {
 	want.addSuspicions(c.got.instance)
 	got, _ := c.machines.counts(c.specification.Name)
 	places := []string{listed, booked, reported, suspected}
-	if c.hasManyHoles() {
-		places = []string{suspected}
-	}
 	if wrong := got.differences(want, places); len(wrong) > 0 {
 		c.fail("the counts are wrong:\n%s", strings.Join(wrong, "\n"))
 	}

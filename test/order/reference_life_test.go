@@ -28,7 +28,11 @@ type setting struct {
 	// tables tell of all steps if onlyTables is set. Otherwise a table tells of some actions, and a service without a sender of the others.
 	tables, onlyTables bool
 	versions, exact    bool
-	rollout            bool
+	// rollout lets one begin, and finishes lets it end.
+	rollout, finishes bool
+	// opening replaces the ordinary beginning, and once is played once, before all other scenes. Either may be nil.
+	opening func(*life)
+	once    *scene
 	// holes is how many steps go missing at least.
 	holes int
 	// tangled is set if a scene has many races, which share their steps.
@@ -50,11 +54,12 @@ type life struct {
 	setting
 	dice          dice
 	specification reference.Specification
-	actions       []string
 	// lastArrival has that of each process, whose steps arrive in their order.
 	lastArrival map[string]time.Duration
 	// refusals has the first attempts of the steps that were refused and sent again.
 	refusals []reference.Step
+	// losses has the reason of package lack for each hole that is no dropped step, by its number.
+	losses map[int]string
 	// seed decides what happens to the machines.
 	seed uint64
 	// inTransaction is set if the first two steps are one transaction.
@@ -70,12 +75,22 @@ type life struct {
 
 func drawLife(d dice, s setting, specification reference.Specification) *life {
 	l := &life{
-		Life:    reference.Life{Start: specification.Start, ExactTimes: s.exact},
-		setting: s, dice: d, specification: specification, actions: specification.Actions,
+		Life:    reference.Life{Start: specification.Start, Actions: specification.Actions, ExactTimes: s.exact},
+		setting: s, dice: d, specification: specification, losses: map[int]string{},
 		lastArrival: map[string]time.Duration{}, played: map[int]string{}, seed: d.Uint64(),
 		now: time.Second, instance: specification.Start, balance: 1000,
 	}
-	l.begin()
+	if s.opening == nil {
+		l.begin()
+	} else {
+		s.opening(l)
+	}
+	if s.once != nil {
+		for range d.IntN(s.scenesApart) {
+			l.ordinaryStep()
+		}
+		l.play(*s.once)
+	}
 	rolloutAt := d.between(0, s.steps/2)
 	for len(l.Steps) < s.steps || l.countHoles() < s.holes {
 		for range d.between(s.scenesApart*3/4, s.scenesApart*5/4) {
@@ -84,9 +99,12 @@ func drawLife(d dice, s setting, specification reference.Specification) *life {
 				l.Steps[len(l.Steps)-1].Hole = true
 			}
 		}
-		if s.rollout && len(l.Steps) >= rolloutAt && len(l.actions) == len(specification.Actions) {
+		if s.finishes && l.has(reference.Rollout) && !l.has(reference.Finish) {
+			l.pause(time.Millisecond, reference.Finish) // many steps are still on their way
+		}
+		if s.rollout && len(l.Steps) >= rolloutAt && !l.has(reference.Rollout) {
 			l.pause(time.Minute, reference.Rollout)
-			l.actions = slices.Concat(l.actions, specification.NewActions)
+			l.Actions = slices.Concat(l.Actions, specification.NewActions)
 		}
 		l.play(pick(d, s.scenes...))
 	}
@@ -105,11 +123,18 @@ func (l *life) step(number int) reference.Step {
 	return reference.Step{}
 }
 
+func (l *life) has(action string) bool {
+	return slices.ContainsFunc(l.Steps, func(st reference.Step) bool { return st.Action == action })
+}
+
+// countHoles counts all that was lost at once as one hole.
 func (l *life) countHoles() (n int) {
+	var before reference.Step
 	for _, st := range l.Steps {
-		if st.Hole {
+		if st.Hole && !(st.AnyNumber && before.AnyNumber) {
 			n++
 		}
+		before = st
 	}
 	return n
 }
@@ -159,7 +184,7 @@ func isTable(process string) bool { return process == rowsTable || process == ch
 // draw returns any step, as a process would take it that has read a balance.
 func (l *life) draw(balance int) reference.Step {
 	d := l.dice
-	st := reference.Step{Action: pick(d, l.actions...), Key: d.IntN(reference.Keys), Amount: d.between(1, 9), Balance: balance}
+	st := reference.Step{Action: pick(d, l.Actions...), Key: d.IntN(reference.Keys), Amount: d.between(1, 9), Balance: balance}
 	switch st.Action {
 	case "deposit":
 		st.Balance += st.Amount
@@ -249,7 +274,7 @@ func (l *life) delay() time.Duration {
 	return l.dice.upTo(20 * time.Millisecond)
 }
 
-// pause lets time pass, and ends with a look at the clock or with a rollout.
+// pause lets time pass, and ends with an action that is no step.
 func (l *life) pause(length time.Duration, action string) {
 	st := reference.Step{Number: len(l.Steps) + 1, Action: action, Time: l.now + length, Arrived: l.now + length}
 	l.happen(st)
@@ -270,7 +295,7 @@ func (l *life) String() string {
 			fmt.Fprintf(&b, ", after #%d", st.Cause)
 		}
 		if st.Hole {
-			b.WriteString(", MISSING")
+			fmt.Fprintf(&b, ", MISSING %s (any action: %v, any number: %v)", l.losses[st.Number], st.AnyAction, st.AnyNumber)
 		}
 		if scene := l.played[st.Number]; scene != "" {
 			fmt.Fprintf(&b, " (%s)", scene)

@@ -40,7 +40,7 @@ func hear(t testing.TB, l *life) *hearing {
 	h := &hearing{life: l, machines: m, start: m.now()}
 	m.lastID = lifeID
 	m.apply(h.compile(l.specification.Text))
-	if !l.inTransaction || d.oneIn(2) {
+	if l.opening == nil && (!l.inTransaction || d.oneIn(2)) {
 		h.initialise()
 	}
 	arrivals := slices.Concat(l.refusals, l.Steps)
@@ -57,6 +57,7 @@ func hear(t testing.TB, l *life) *hearing {
 
 func (h *hearing) compile(text string) *typesv1.Specification {
 	head := "name: " + h.specification.Name + "\nmodel: specification\nhistory_limit: 1000\ndata: {key: text, amount: number, balance: number}"
+	head += "\ncause_timeout: " + spec.FormatDuration(causeTimeout)
 	s, err := compile.Parse(h.specification.Name, []byte(head+text))
 	h.machines.must(err)
 	def, err := compile.Specification(s.Proto())
@@ -83,14 +84,31 @@ func (h *hearing) initialise() {
 
 func (h *hearing) deliver(st reference.Step) {
 	switch {
-	case st.Action == reference.Look:
+	case st.Action == reference.Look, st.AnyNumber:
+	case st.Action == reference.Adoption:
+		h.propose(api.StepCommand(&spexv1.TransitionRequest{
+			Namespace: namespace, Id: lifeID, Spec: h.specification.Name, SpecVersion: h.version(), Adopt: true, ToState: h.Start.State(),
+			EventTime: timestamppb.New(h.start.Add(st.Time)),
+		}, nil))
+	case st.Action == reference.Restore:
+		h.machines.restoreFrom(false)
+	case st.Action == reference.Recovery:
+		h.propose(&statev1.Command{Kind: &statev1.Command_Recover{Recover: &statev1.Recover{Id: int64(st.Number)}}})
+	case st.Action == reference.Finish:
+		h.machines.apply(h.compile(h.specification.NewText))
+		h.machines.migrate(h.specification.Name)
+	case h.losses[st.Number] == lack.Refused:
+		if h.machines.propose(h.machines.groupOf(lifeID), api.StepCommand(h.request(st), nil))[0].Err == nil {
+			h.machines.Fatal("a step is stored before its beginning")
+		}
+		h.initialise()
 	case st.Action == reference.Rollout:
 		both, err := rollout.Bridge(h.compile(h.specification.Text), h.compile(h.specification.NewText), 1)
 		h.machines.must(err)
 		h.machines.apply(both)
 		h.machines.migrate(h.specification.Name)
 	case st.Hole:
-		h.refuse(st, lack.Dropped)
+		h.refuse(st, cmp.Or(h.losses[st.Number], lack.Dropped))
 	case slices.Contains(h.refusals, st):
 		h.refuse(st, lack.Refused)
 	default:
@@ -102,6 +120,9 @@ func (h *hearing) deliver(st reference.Step) {
 func (h *hearing) refuse(st reference.Step, why string) {
 	r := h.request(st)
 	r.Data = nil
+	if st.AnyAction {
+		r.Action = ""
+	}
 	h.propose(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: api.StepCommand(r, nil).GetStep(), Missing: why}}})
 }
 

@@ -23,6 +23,8 @@ var (
 	scenesOfVersions = []scene{mistake, silence, race, raceWithOneRead, lateTimes, clash, sentAgain}
 	scenesOfTables   = []scene{mistake, silence, race, race, race, raceInOneMilli, slowClock, clash}
 	scenesOfHoles    = []scene{mistake, mistake, mistake, silence, hole, hole, mistakeNearHole, race, clash}
+	scenesOfLosses   = []scene{mistake, mistake, mistake, silence, race, clash, hole, skippedRecord, restoreWithLoss, recovery, lostCause}
+	scenesOfFaults   = []scene{mistake, mistake, mistake, silence, race, clash}
 )
 
 var settings = []setting{
@@ -38,6 +40,15 @@ var settings = []setting{
 	{name: "exact-beside", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfTables, tables: true, exact: true},
 	{name: "rollout", lives: 2, steps: 40, scenesApart: 8, scenes: scenesOfHoles, rollout: true, only: &reference.Rental},
 	{name: "holes", lives: 12, steps: 35, scenesApart: 8, scenes: scenesOfHoles},
+	{name: "finished", lives: 3, steps: 40, scenesApart: 8, scenes: scenesOfHoles, rollout: true, finishes: true, delayed: 2, only: &reference.Wallet},
+	{name: "dropped", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &hole},
+	{name: "skipped", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &skippedRecord},
+	{name: "restored", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &restoreWithLoss},
+	{name: "recovered", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &recovery},
+	{name: "lost-cause", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, once: &lostCause},
+	{name: "adopted", lives: 4, steps: 40, scenesApart: 8, scenes: scenesOfFaults, opening: adopt},
+	{name: "overtaken", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfFaults, opening: refuseOpening},
+	{name: "losses", lives: 8, steps: 50, scenesApart: 8, scenes: scenesOfLosses},
 	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
@@ -51,12 +62,15 @@ const (
 	withoutHole     = "with no hole before them"
 	inBusyLives     = "in busy lives"
 	inStallingLives = "in busy lives whose senders stall for seconds"
-	afterHole       = "after a hole"
-	afterManyHoles  = "in lives with over 32 holes"
+	afterHole       = "after the one hole of a life"
+	afterHoles      = "in lives with several holes"
+	// ofHole is for correct steps. They count as provable if the true steps of a hole reveal another fault.
+	ofHole         = "that the true history lacks"
+	afterManyHoles = "in lives with over 32 holes"
 )
 
 // floors has the least share of the provable faults that are deviations, in percent. All others must be named as possible.
-var floors = map[string]int{withoutHole: 100, inBusyLives: 90, inStallingLives: 50, afterHole: 60, afterManyHoles: 30}
+var floors = map[string]int{withoutHole: 100, inBusyLives: 90, inStallingLives: 50, afterHole: 90, afterHoles: 60, afterManyHoles: 30}
 
 // lifeOf returns the life of a seed. The specifications take turns.
 func (s setting) lifeOf(seed uint64) *life {

@@ -16,9 +16,6 @@ import (
 //   - Skipped records, adoptions, restores with a loss, and recoveries set marks. Each hole is a dropped step.
 //   - Rollouts end cleanly. No rollout ends.
 
-// hasManyHoles reports whether the last mark of an instance stands for several steps.
-func (c *comparison) hasManyHoles() bool { return c.countHoles() > 32 }
-
 // hiddenByHoles returns the faults of the readings in which only the first holes have their true steps, and of the order that Spex shows.
 // Once a hole has excused a step, Spex reads on from the state that allows the step. It returns nothing if Spex has excused nothing.
 func (c *comparison) hiddenByHoles() (faults reference.Faults) {

@@ -49,6 +49,7 @@ func (all Faults) from(first Fault) Faults { return append(Faults{first}, all.Wi
 type Instance interface {
 	// Take returns the instance after a step, and the faults of that step.
 	Take(Step) (Instance, Faults)
+	State() string
 }
 
 // A check collects the faults of one step.

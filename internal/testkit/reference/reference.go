@@ -17,8 +17,14 @@ import (
 const (
 	// Look is a look at the clock, which finds the deadlines that have passed.
 	Look = "(look)"
-	// Rollout is the beginning of a rollout.
+	// Rollout is the beginning of a rollout, and Finish its end.
 	Rollout = "(rollout)"
+	Finish  = "(finish)"
+	// Adoption shows that the instance is in the state of Life.Start.
+	Adoption = "(adoption)"
+	// Restore and Recovery end a time in which steps were lost.
+	Restore  = "(restore)"
+	Recovery = "(recovery)"
 )
 
 // Keys is the number of values that Step.Key can have.
@@ -42,6 +48,8 @@ type Step struct {
 	Version, Cause int
 	// Hole is set if the step is missing. Its data is then unknown.
 	Hole bool
+	// AnyAction is set if the action of a hole is unknown too, and AnyNumber if the hole may be several steps.
+	AnyAction, AnyNumber bool
 }
 
 // A Life is the evidence about an instance.
@@ -49,6 +57,8 @@ type Life struct {
 	// Start is the instance after its beginning.
 	Start Instance
 	Steps []Step
+	// Actions has those that a hole may have.
+	Actions []string
 	// ExactTimes is set if programs take their times while they hold the row.
 	ExactTimes bool
 }
@@ -128,7 +138,7 @@ func (p place) after(i int, in Instance) place {
 // History looks for a history that has no faults but the allowed ones, and returns its faults. It departs from the plain reading as late
 // as it can.
 func (l Life) History(allowed Faults) (faults Faults, found bool) {
-	steps, deadEnds := l.Plain(), map[place]bool{}
+	steps, visited := l.Plain(), map[place]bool{}
 	waits := func(p place, i int) bool {
 		for k := p.first; k < i; k++ {
 			if !p.hasTaken(k) && l.proves(steps[k], steps[i]) {
@@ -140,25 +150,29 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 	var search func(p place) bool
 	take := func(p place, i int, st Step) bool {
 		next, own := p.instance.Take(st)
-		if len(own.Without(allowed...)) > 0 || !search(p.after(i, next)) {
+		then := p.after(i, next)
+		if st.AnyNumber {
+			then = place{p.first, p.ahead, next}
+		}
+		elsewhere := st.Action == Adoption && next.State() != l.Start.State()
+		if elsewhere || len(own.Without(allowed...)) > 0 || !search(then) {
 			return false
 		}
 		faults = append(own, faults...)
 		return true
 	}
 	fill := func(p place, i int) bool {
-		for key := range Keys {
-			if take(p, i, Step{Number: steps[i].Number, Action: steps[i].Action, Time: steps[i].Time, Key: key, Hole: true}) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(l.fillings(steps[i]), func(st Step) bool { return take(p, i, st) })
 	}
 	search = func(p place) bool {
 		if p.first == len(steps) {
 			return true
 		}
-		for i := p.first; i < min(p.first+reach, len(steps)) && !deadEnds[p]; i++ {
+		if visited[p] {
+			return false
+		}
+		visited[p] = true
+		for i := p.first; i < min(p.first+reach, len(steps)); i++ {
 			switch {
 			case p.hasTaken(i), waits(p, i):
 			case !steps[i].Hole && take(p, i, steps[i]):
@@ -167,11 +181,24 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 				return true
 			}
 		}
-		deadEnds[p] = true
 		return false
 	}
 	found = search(place{instance: l.Start})
 	return faults, found
+}
+
+// fillings returns the steps that a hole may be.
+func (l Life) fillings(hole Step) (steps []Step) {
+	actions := []string{hole.Action}
+	if hole.AnyAction {
+		actions = l.Actions
+	}
+	for _, action := range actions {
+		for key := range Keys {
+			steps = append(steps, Step{Number: hole.Number, Action: action, Time: hole.Time, Key: key, Hole: true, AnyNumber: hole.AnyNumber})
+		}
+	}
+	return steps
 }
 
 // A Verdict sorts the faults of a plain reading.

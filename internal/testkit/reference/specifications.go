@@ -62,6 +62,8 @@ type rental struct {
 	merged bool
 }
 
+func (r rental) State() string { return r.state }
+
 func (r rental) Take(st Step) (Instance, Faults) {
 	c, before := check{Step: st}, r.state
 	c.expire(&r.back, Overdue, "back", 0)
@@ -105,7 +107,7 @@ func (r rental) Take(st Step) (Instance, Faults) {
 	return r, c.faults
 }
 
-// Wallet has last.F. Only open, deposit and withdraw have a balance.
+// Wallet has last.F, and a rollout that ends. Only open, deposit and withdraw have a balance.
 var Wallet = Specification{
 	Name: "wallet",
 	Text: `
@@ -115,24 +117,42 @@ transitions:
   - [frozen, thaw, active]
   - {action: deposit, in: [active, frozen]}
   - {action: withdraw, in: [active]}
-rules:
-  - {name: adds, action: deposit, require: '!has(last.balance) || data.balance == last.balance + data.amount'}
-  - {name: subtracts, action: withdraw, require: '!has(last.balance) || data.balance == last.balance - data.amount'}
-`,
+` + walletRules,
+	NewText: `
+transitions:
+  - [new, open, active]
+  - [active, freeze, frozen]
+  - [frozen, thaw, active]
+  - {action: deposit, in: [active]}
+  - {action: withdraw, in: [active, frozen]}
+` + walletRules,
 	Actions: []string{"deposit", "deposit", "withdraw", "withdraw", "freeze", "thaw"},
 	Start:   wallet{state: "new"},
 }
+
+const walletRules = `rules:
+  - {name: adds, action: deposit, require: '!has(last.balance) || data.balance == last.balance + data.amount'}
+  - {name: subtracts, action: withdraw, require: '!has(last.balance) || data.balance == last.balance - data.amount'}
+`
 
 type wallet struct {
 	state   string
 	balance int
 	known   bool
+	// newWay is set from the beginning of the rollout on, and oldWayEnded from its end.
+	newWay, oldWayEnded bool
 }
+
+func (w wallet) State() string { return w.state }
 
 func (w wallet) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
 	checked := w.known && !st.Hole
 	switch st.Action {
+	case Rollout:
+		w.newWay = true
+	case Finish:
+		w.oldWayEnded = true
 	case "open":
 		w.state = c.move(w.state, "active", "new")
 		w.balance, w.known = st.Balance, !st.Hole
@@ -141,15 +161,22 @@ func (w wallet) Take(st Step) (Instance, Faults) {
 	case "thaw":
 		w.state = c.move(w.state, "active", "frozen")
 	case "deposit":
-		c.move(w.state, "", "active", "frozen")
+		c.move(w.state, "", activeOrFrozenIf(!w.oldWayEnded)...)
 		c.require("adds", !checked || st.Balance == w.balance+st.Amount)
 		w.balance, w.known = st.Balance, !st.Hole
 	case "withdraw":
-		c.move(w.state, "", "active")
+		c.move(w.state, "", activeOrFrozenIf(w.newWay)...)
 		c.require("subtracts", !checked || st.Balance == w.balance-st.Amount)
 		w.balance, w.known = st.Balance, !st.Hole
 	}
 	return w, c.faults
+}
+
+func activeOrFrozenIf(frozen bool) []string {
+	if frozen {
+		return []string{"active", "frozen"}
+	}
+	return []string{"active"}
 }
 
 // Card has sums. No amount is negative, but a booking with the key 1 is a negative term.
@@ -178,6 +205,8 @@ type card struct {
 	// After a hole, left may be higher or lower than it seems, and debt may be lower.
 	mayBeMore, mayBeLess, mayBeRepaid bool
 }
+
+func (k card) State() string { return k.state }
 
 func (k card) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
@@ -237,6 +266,8 @@ type show struct {
 	released [Keys]time.Duration
 }
 
+func (s show) State() string { return s.state }
+
 func (s show) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
 	for seat := range Keys {
@@ -288,6 +319,8 @@ type loan struct {
 	insured bool
 	back    time.Duration
 }
+
+func (l loan) State() string { return l.state }
 
 func (l loan) Take(st Step) (Instance, Faults) {
 	c := check{Step: st}
