@@ -240,7 +240,7 @@ type RecordCount struct {
 	Input uint64 `protobuf:"fixed64,4,opt,name=input,proto3" json:"input,omitempty"`
 	// A sentence about the newest record, in up to 1,024 bytes. No erasure reaches it, so it must have no identifier and no personal data.
 	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
-	// The instance of the newest record, if that is known.
+	// The instance of the newest record. It is empty if that of any record since the last request is unknown.
 	Instance      string `protobuf:"bytes,6,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

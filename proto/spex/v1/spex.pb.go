@@ -7205,9 +7205,11 @@ type BlindSpot struct {
 	// For "rule_unchecked", "impossible_time", "order_unknown", "lacks_step" and "restored": how many instances are still in doubt.
 	Instances uint64 `protobuf:"varint,60,opt,name=instances,proto3" json:"instances,omitempty"`
 	// Set if the line is one possible deviation. Its kind is then "order_unknown" or "lacks_step", and it counts instances.
-	Possible      *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Possible *v1.PossibleDeviation `protobuf:"bytes,1300,opt,name=possible,proto3" json:"possible,omitempty"`
+	// Between nodes only: when steps of unknown instances were lost, as pairs of a minute since 1970 and a count.
+	UnmarkedCourse []int64 `protobuf:"varint,1310,rep,packed,name=unmarked_course,json=unmarkedCourse,proto3" json:"unmarked_course,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *BlindSpot) Reset() {
@@ -7404,6 +7406,13 @@ func (x *BlindSpot) GetInstances() uint64 {
 func (x *BlindSpot) GetPossible() *v1.PossibleDeviation {
 	if x != nil {
 		return x.Possible
+	}
+	return nil
+}
+
+func (x *BlindSpot) GetUnmarkedCourse() []int64 {
+	if x != nil {
+		return x.UnmarkedCourse
 	}
 	return nil
 }
@@ -7739,7 +7748,9 @@ type DeviationInfo struct {
 	// If it is open or back although the newest version allows it: how many instances are still at risk, and what to do. For people.
 	Advice string `protobuf:"bytes,1104,opt,name=advice,proto3" json:"advice,omitempty"`
 	// The first sentence of the description of its rule, if there is one. Show it to people in place of title.
-	RuleTitle     string `protobuf:"bytes,1105,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
+	RuleTitle string `protobuf:"bytes,1105,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
+	// Up to three losses from the time of the deviation, the newest first. They change neither its state nor a gate.
+	NearbyLosses  []*NearbyLoss `protobuf:"bytes,1310,rep,name=nearby_losses,json=nearbyLosses,proto3" json:"nearby_losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8096,6 +8107,68 @@ func (x *DeviationInfo) GetRuleTitle() string {
 	return ""
 }
 
+func (x *DeviationInfo) GetNearbyLosses() []*NearbyLoss {
+	if x != nil {
+		return x.NearbyLosses
+	}
+	return nil
+}
+
+// NearbyLoss is a loss of steps whose instances are unknown, so that it could mark none.
+type NearbyLoss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of its blind spot.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// What was lost and when, in a sentence for people.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NearbyLoss) Reset() {
+	*x = NearbyLoss{}
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NearbyLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NearbyLoss) ProtoMessage() {}
+
+func (x *NearbyLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NearbyLoss.ProtoReflect.Descriptor instead.
+func (*NearbyLoss) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *NearbyLoss) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *NearbyLoss) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // Rejection is the record of a review that found a deviation wrong.
 type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -8110,7 +8183,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8122,7 +8195,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8135,7 +8208,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -8191,7 +8264,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8203,7 +8276,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8216,7 +8289,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -8296,7 +8369,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8308,7 +8381,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8321,7 +8394,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -8372,7 +8445,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8384,7 +8457,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8397,7 +8470,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -8481,7 +8554,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8493,7 +8566,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8506,7 +8579,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -8563,7 +8636,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8575,7 +8648,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8588,7 +8661,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -8630,7 +8703,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8642,7 +8715,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8655,7 +8728,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -8727,7 +8800,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8739,7 +8812,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8752,7 +8825,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -8854,7 +8927,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8866,7 +8939,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8879,7 +8952,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -8922,7 +8995,7 @@ type AcceptancePage struct {
 
 func (x *AcceptancePage) Reset() {
 	*x = AcceptancePage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8934,7 +9007,7 @@ func (x *AcceptancePage) String() string {
 func (*AcceptancePage) ProtoMessage() {}
 
 func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8947,7 +9020,7 @@ func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
 func (*AcceptancePage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
@@ -8980,7 +9053,7 @@ type AcceptedTransition struct {
 
 func (x *AcceptedTransition) Reset() {
 	*x = AcceptedTransition{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8992,7 +9065,7 @@ func (x *AcceptedTransition) String() string {
 func (*AcceptedTransition) ProtoMessage() {}
 
 func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9005,7 +9078,7 @@ func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
 func (*AcceptedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AcceptedTransition) GetTransition() *v1.Transition {
@@ -9061,7 +9134,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9073,7 +9146,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9086,7 +9159,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -9150,7 +9223,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9162,7 +9235,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9175,7 +9248,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GraphState) GetName() string {
@@ -9249,7 +9322,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9261,7 +9334,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9274,7 +9347,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -9345,7 +9418,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9357,7 +9430,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9370,7 +9443,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -9413,7 +9486,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9425,7 +9498,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9438,7 +9511,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -9541,7 +9614,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9553,7 +9626,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9566,7 +9639,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -9687,7 +9760,7 @@ type DeviationFacets struct {
 
 func (x *DeviationFacets) Reset() {
 	*x = DeviationFacets{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +9772,7 @@ func (x *DeviationFacets) String() string {
 func (*DeviationFacets) ProtoMessage() {}
 
 func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +9785,7 @@ func (x *DeviationFacets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationFacets.ProtoReflect.Descriptor instead.
 func (*DeviationFacets) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeviationFacets) GetStates() map[string]uint32 {
@@ -9747,7 +9820,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +9832,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +9845,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -9829,7 +9902,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9841,7 +9914,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9854,7 +9927,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -9894,7 +9967,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9906,7 +9979,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9919,7 +9992,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -9974,7 +10047,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9986,7 +10059,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9999,7 +10072,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -10049,7 +10122,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10061,7 +10134,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10074,7 +10147,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -10243,7 +10316,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10255,7 +10328,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10268,7 +10341,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -10377,7 +10450,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10389,7 +10462,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10402,7 +10475,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -10504,7 +10577,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10516,7 +10589,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10529,7 +10602,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -10647,7 +10720,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10659,7 +10732,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10672,7 +10745,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -10720,7 +10793,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10732,7 +10805,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10745,7 +10818,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -10784,7 +10857,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10796,7 +10869,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10809,7 +10882,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 type GetVersionResponse struct {
@@ -10834,7 +10907,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10846,7 +10919,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10859,7 +10932,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -10952,7 +11025,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10964,7 +11037,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10977,7 +11050,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -11037,7 +11110,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11049,7 +11122,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11062,7 +11135,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 type GetSettingsResponse struct {
@@ -11076,7 +11149,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11088,7 +11161,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11101,7 +11174,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -11135,7 +11208,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11147,7 +11220,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11160,7 +11233,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -11225,7 +11298,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11237,7 +11310,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11250,7 +11323,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -11294,7 +11367,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11306,7 +11379,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11319,7 +11392,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -11385,7 +11458,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11397,7 +11470,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11410,7 +11483,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -11449,7 +11522,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11461,7 +11534,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11474,7 +11547,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 type GetPlanResponse struct {
@@ -11501,7 +11574,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11513,7 +11586,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[109]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11526,7 +11599,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -11596,7 +11669,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11608,7 +11681,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[110]
+	mi := &file_spex_v1_spex_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11621,7 +11694,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -11651,7 +11724,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11663,7 +11736,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[111]
+	mi := &file_spex_v1_spex_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11676,7 +11749,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{111}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -11720,7 +11793,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11732,7 +11805,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[112]
+	mi := &file_spex_v1_spex_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11745,7 +11818,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{112}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -11780,7 +11853,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11792,7 +11865,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[113]
+	mi := &file_spex_v1_spex_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11805,7 +11878,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{113}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -11834,7 +11907,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11846,7 +11919,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[114]
+	mi := &file_spex_v1_spex_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11859,7 +11932,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{114}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -11887,7 +11960,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11899,7 +11972,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[115]
+	mi := &file_spex_v1_spex_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11912,7 +11985,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{115}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -11937,7 +12010,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11949,7 +12022,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[116]
+	mi := &file_spex_v1_spex_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11962,7 +12035,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{116}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
 }
 
 type FinishUpgradeResponse struct {
@@ -11976,7 +12049,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11988,7 +12061,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[117]
+	mi := &file_spex_v1_spex_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12001,7 +12074,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{117}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -12028,7 +12101,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12040,7 +12113,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[118]
+	mi := &file_spex_v1_spex_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12053,7 +12126,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{118}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -12072,7 +12145,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12084,7 +12157,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[119]
+	mi := &file_spex_v1_spex_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12097,7 +12170,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{119}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -12122,7 +12195,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12134,7 +12207,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[120]
+	mi := &file_spex_v1_spex_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12147,7 +12220,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{120}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -12824,7 +12897,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01B\r\n" +
-	"\v_beginnings\"\xe5\x05\n" +
+	"\v_beginnings\"\x8f\x06\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -12851,7 +12924,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tlast_time\x18; \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x1c\n" +
 	"\tinstances\x18< \x01(\x04R\tinstances\x12=\n" +
 	"\bpossible\x18\x94\n" +
-	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\"\xcf\x04\n" +
+	" \x01(\v2 .spex.types.v1.PossibleDeviationR\bpossible\x12(\n" +
+	"\x0funmarked_course\x18\x9e\n" +
+	" \x03(\x03R\x0eunmarkedCourse\"\xcf\x04\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12\x1a\n" +
 	"\breporter\x18\x02 \x01(\tR\breporter\x12\x1a\n" +
@@ -12883,7 +12958,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
 	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\x12\x1b\n" +
 	"\bpossible\x18\x94\n" +
-	" \x01(\rR\bpossible\"\x8e\x0f\n" +
+	" \x01(\rR\bpossible\"\xc9\x0f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -12936,7 +13011,13 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10rules_of_version\x18\xcc\b \x03(\tR\x0erulesOfVersion\x12\x17\n" +
 	"\x06advice\x18\xd0\b \x01(\tR\x06advice\x12\x1e\n" +
 	"\n" +
-	"rule_title\x18\xd1\b \x01(\tR\truleTitle\"\x87\x01\n" +
+	"rule_title\x18\xd1\b \x01(\tR\truleTitle\x129\n" +
+	"\rnearby_losses\x18\x9e\n" +
+	" \x03(\v2\x13.spex.v1.NearbyLossR\fnearbyLosses\"0\n" +
+	"\n" +
+	"NearbyLoss\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -13412,7 +13493,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 135)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -13495,142 +13576,143 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*Account)(nil),                      // 78: spex.v1.Account
 	(*DeviationSummary)(nil),             // 79: spex.v1.DeviationSummary
 	(*DeviationInfo)(nil),                // 80: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 81: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 82: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 83: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 84: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 85: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 86: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 87: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 88: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 89: spex.v1.ListModelHistoryResponse
-	(*AcceptancePage)(nil),               // 90: spex.v1.AcceptancePage
-	(*AcceptedTransition)(nil),           // 91: spex.v1.AcceptedTransition
-	(*GetGraphRequest)(nil),              // 92: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 93: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 94: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 95: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 96: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 97: spex.v1.ListDeviationsResponse
-	(*DeviationFacets)(nil),              // 98: spex.v1.DeviationFacets
-	(*RuleInfo)(nil),                     // 99: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 100: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 101: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 102: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 103: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 104: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 105: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 106: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 107: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 108: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 109: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 110: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 111: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 112: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 113: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 114: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 115: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 116: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 117: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 118: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 119: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 120: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 121: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 122: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 123: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 124: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 125: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 126: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 127: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 128: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 129: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 130: spex.v1.NotificationTest
-	nil,                                  // 131: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 132: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 133: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 134: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 135: spex.v1.HeldStep.DataEntry
-	nil,                                  // 136: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 137: spex.v1.Instance.MetaEntry
-	nil,                                  // 138: spex.v1.Step.DataEntry
-	nil,                                  // 139: spex.v1.Checked.OverdueEntry
-	nil,                                  // 140: spex.v1.Account.IgnoredReasonsEntry
-	nil,                                  // 141: spex.v1.Account.UncheckedReasonsEntry
-	nil,                                  // 142: spex.v1.Account.CameAgainEntry
-	nil,                                  // 143: spex.v1.DeviationFacets.StatesEntry
-	(*timestamppb.Timestamp)(nil),        // 144: google.protobuf.Timestamp
-	(*v1.Sender)(nil),                    // 145: spex.types.v1.Sender
-	(*v1.Position)(nil),                  // 146: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 147: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 148: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 149: spex.types.v1.Once
-	(*v1.Transaction)(nil),               // 150: spex.types.v1.Transaction
-	(v1.LossReason)(0),                   // 151: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 152: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 153: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 154: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 155: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 156: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 157: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 158: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 159: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 160: spex.types.v1.ErrorDetail
-	(*v1.PossibleDeviation)(nil),         // 161: spex.types.v1.PossibleDeviation
-	(*v1.Revision)(nil),                  // 162: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 163: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 164: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 165: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 166: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 167: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 168: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 169: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 170: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 171: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 172: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 173: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 174: spex.types.v1.Notifications
+	(*NearbyLoss)(nil),                   // 81: spex.v1.NearbyLoss
+	(*Rejection)(nil),                    // 82: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 83: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 84: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 85: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 86: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 87: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 88: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 89: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 90: spex.v1.ListModelHistoryResponse
+	(*AcceptancePage)(nil),               // 91: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 92: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 93: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 94: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 95: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 96: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 97: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 98: spex.v1.ListDeviationsResponse
+	(*DeviationFacets)(nil),              // 99: spex.v1.DeviationFacets
+	(*RuleInfo)(nil),                     // 100: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 101: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 102: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 103: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 104: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 105: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 106: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 107: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 108: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 109: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 110: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 111: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 112: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 113: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 114: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 115: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 116: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 117: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 118: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 119: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 120: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 121: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 122: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 123: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 124: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 125: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 126: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 127: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 128: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 129: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 130: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 131: spex.v1.NotificationTest
+	nil,                                  // 132: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 133: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 134: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 135: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 136: spex.v1.HeldStep.DataEntry
+	nil,                                  // 137: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 138: spex.v1.Instance.MetaEntry
+	nil,                                  // 139: spex.v1.Step.DataEntry
+	nil,                                  // 140: spex.v1.Checked.OverdueEntry
+	nil,                                  // 141: spex.v1.Account.IgnoredReasonsEntry
+	nil,                                  // 142: spex.v1.Account.UncheckedReasonsEntry
+	nil,                                  // 143: spex.v1.Account.CameAgainEntry
+	nil,                                  // 144: spex.v1.DeviationFacets.StatesEntry
+	(*timestamppb.Timestamp)(nil),        // 145: google.protobuf.Timestamp
+	(*v1.Sender)(nil),                    // 146: spex.types.v1.Sender
+	(*v1.Position)(nil),                  // 147: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 148: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 149: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 150: spex.types.v1.Once
+	(*v1.Transaction)(nil),               // 151: spex.types.v1.Transaction
+	(v1.LossReason)(0),                   // 152: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 153: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 154: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 155: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 156: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 157: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 158: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 159: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 160: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 161: spex.types.v1.ErrorDetail
+	(*v1.PossibleDeviation)(nil),         // 162: spex.types.v1.PossibleDeviation
+	(*v1.Revision)(nil),                  // 163: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 164: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 165: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 166: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 167: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 168: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 169: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 170: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 171: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 172: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 173: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 174: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 175: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	131, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	144, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	145, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
-	132, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	144, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	133, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	144, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	146, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	134, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	147, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	148, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	149, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	145, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
-	150, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
-	144, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	144, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	144, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	135, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	145, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
-	144, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	144, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	144, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	151, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	152, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	153, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	154, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	136, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	132, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	145, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	146, // 2: spex.v1.InitInstanceRequest.sender:type_name -> spex.types.v1.Sender
+	133, // 3: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	145, // 4: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	134, // 5: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	145, // 6: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	147, // 7: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	135, // 8: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	148, // 9: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	149, // 10: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	150, // 11: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	146, // 12: spex.v1.TransitionRequest.sender:type_name -> spex.types.v1.Sender
+	151, // 13: spex.v1.TransitionRequest.transaction:type_name -> spex.types.v1.Transaction
+	145, // 14: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	145, // 15: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	145, // 16: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	136, // 17: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	146, // 18: spex.v1.HeldStep.sender:type_name -> spex.types.v1.Sender
+	145, // 19: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	145, // 20: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	145, // 21: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	152, // 22: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	153, // 23: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	154, // 24: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	155, // 25: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	137, // 26: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	35,  // 27: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 28: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	155, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	156, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	157, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	158, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	159, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	156, // 29: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	157, // 30: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	158, // 31: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	159, // 32: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	160, // 33: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 34: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	18,  // 35: spex.v1.TransitionBatchRequest.dropped:type_name -> spex.v1.DroppedSteps
 	19,  // 36: spex.v1.DroppedSteps.steps:type_name -> spex.v1.MissingStep
-	144, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
+	145, // 37: spex.v1.MissingStep.event_time:type_name -> google.protobuf.Timestamp
 	16,  // 38: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	160, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	161, // 39: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	20,  // 40: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	23,  // 41: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 42: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -13641,41 +13723,41 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	27,  // 47: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	28,  // 48: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 49: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	160, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	161, // 50: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	21,  // 51: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	44,  // 52: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 53: spex.v1.Answer.flush:type_name -> spex.v1.FlushStepsResponse
 	29,  // 54: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 55: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	137, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	144, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	144, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	144, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	154, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	144, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	144, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	138, // 56: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	145, // 57: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	145, // 58: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	145, // 59: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	155, // 60: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	145, // 61: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	145, // 62: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	34,  // 63: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	146, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	144, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	147, // 64: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	145, // 65: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
 	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
-	161, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	162, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	32,  // 68: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
 	33,  // 69: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	144, // 70: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	144, // 71: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	144, // 72: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	152, // 73: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	153, // 74: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	154, // 75: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	155, // 76: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	138, // 77: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	156, // 78: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	158, // 79: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	162, // 80: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	145, // 81: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	150, // 82: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	145, // 70: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	145, // 71: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	145, // 72: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	153, // 73: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	154, // 74: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	155, // 75: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	156, // 76: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	139, // 77: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	157, // 78: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	159, // 79: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	163, // 80: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	146, // 81: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	151, // 82: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
 	36,  // 83: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	161, // 84: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	162, // 84: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	31,  // 85: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 86: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 87: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -13688,244 +13770,245 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 94: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 95: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 96: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	160, // 97: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	161, // 97: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	31,  // 98: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	41,  // 99: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 100: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	144, // 101: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	145, // 101: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	41,  // 102: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	163, // 103: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	164, // 104: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	165, // 105: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	165, // 106: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	165, // 107: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	165, // 108: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	164, // 103: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	165, // 104: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	166, // 105: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	166, // 106: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	166, // 107: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	166, // 108: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 109: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	144, // 110: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	145, // 110: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	57,  // 111: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	164, // 112: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	165, // 112: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
 	52,  // 113: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	163, // 114: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	164, // 114: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	57,  // 115: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	41,  // 116: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	57,  // 117: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	165, // 118: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	166, // 118: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	61,  // 119: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	63,  // 120: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	41,  // 121: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	144, // 122: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	144, // 123: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	145, // 122: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	145, // 123: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	62,  // 124: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	62,  // 125: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	144, // 126: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	165, // 127: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	165, // 128: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	145, // 126: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	166, // 127: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	166, // 128: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 129: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	65,  // 130: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 131: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	57,  // 132: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	165, // 133: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	166, // 133: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	65,  // 134: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	57,  // 135: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	165, // 136: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	166, // 136: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	57,  // 137: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 138: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	165, // 139: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	166, // 139: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 140: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	144, // 141: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	144, // 142: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	145, // 141: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	145, // 142: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
 	74,  // 143: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
 	72,  // 144: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	144, // 145: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	144, // 146: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	144, // 147: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	144, // 148: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	166, // 149: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	144, // 150: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	144, // 151: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	144, // 152: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	144, // 153: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	139, // 154: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	144, // 155: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	145, // 145: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	145, // 146: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	145, // 147: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	145, // 148: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	167, // 149: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	145, // 150: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	145, // 151: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	145, // 152: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	145, // 153: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	140, // 154: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	145, // 155: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
 	73,  // 156: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	144, // 157: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	145, // 157: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
 	75,  // 158: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
 	73,  // 159: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	144, // 160: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	161, // 161: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	140, // 162: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	141, // 163: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	142, // 164: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	165, // 165: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	152, // 166: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	144, // 167: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	144, // 168: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	167, // 169: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	81,  // 170: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	154, // 171: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	145, // 160: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	162, // 161: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	141, // 162: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	142, // 163: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	143, // 164: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	166, // 165: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	153, // 166: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	145, // 167: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	145, // 168: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	168, // 169: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	82,  // 170: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	155, // 171: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
 	73,  // 172: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
 	61,  // 173: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	144, // 174: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	144, // 175: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	168, // 176: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	144, // 177: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	145, // 174: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	145, // 175: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	169, // 176: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	145, // 177: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
 	75,  // 178: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	151, // 179: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	144, // 180: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	144, // 181: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	144, // 182: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	165, // 183: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	144, // 184: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	57,  // 185: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	83,  // 186: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	83,  // 187: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	165, // 188: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	57,  // 189: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	165, // 190: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	169, // 191: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	144, // 192: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	144, // 193: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	144, // 194: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	165, // 195: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57,  // 196: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	88,  // 197: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	90,  // 198: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	91,  // 199: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	165, // 200: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	144, // 201: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	144, // 202: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 203: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	165, // 204: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 205: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	95,  // 206: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	93,  // 207: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	94,  // 208: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	80,  // 209: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 210: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	101, // 211: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	99,  // 212: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	80,  // 213: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	79,  // 214: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	76,  // 215: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	77,  // 216: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 217: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	77,  // 218: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	78,  // 219: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	98,  // 220: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	143, // 221: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	170, // 222: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	171, // 223: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	100, // 224: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	144, // 225: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	156, // 226: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	144, // 227: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	166, // 228: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	172, // 229: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	173, // 230: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 231: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	174, // 232: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	104, // 233: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	103, // 234: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	105, // 235: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	105, // 236: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	144, // 237: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	107, // 238: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	108, // 239: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	144, // 240: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	166, // 241: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	166, // 242: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	111, // 243: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	111, // 244: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	166, // 245: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	166, // 246: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	111, // 247: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 248: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	166, // 249: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	116, // 250: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	116, // 251: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	116, // 252: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	117, // 253: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	108, // 254: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 255: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	166, // 256: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	130, // 257: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 258: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 259: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 260: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 261: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 262: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 263: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 264: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 265: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 266: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 267: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 268: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 269: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 270: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	49,  // 271: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	51,  // 272: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	54,  // 273: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	56,  // 274: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	59,  // 275: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	64,  // 276: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	67,  // 277: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	69,  // 278: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	71,  // 279: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	82,  // 280: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	85,  // 281: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	87,  // 282: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	92,  // 283: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	102, // 284: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	109, // 285: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	112, // 286: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	114, // 287: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	118, // 288: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	120, // 289: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	122, // 290: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	124, // 291: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	126, // 292: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	128, // 293: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 294: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 295: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 296: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 297: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 298: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 299: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 300: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 301: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 302: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 303: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 304: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 305: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	48,  // 306: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	50,  // 307: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	53,  // 308: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	55,  // 309: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	58,  // 310: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	60,  // 311: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	66,  // 312: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	68,  // 313: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	70,  // 314: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	97,  // 315: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	84,  // 316: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	86,  // 317: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	89,  // 318: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	96,  // 319: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	106, // 320: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	110, // 321: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	113, // 322: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	115, // 323: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	119, // 324: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	121, // 325: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	123, // 326: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	125, // 327: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	127, // 328: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	129, // 329: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	294, // [294:330] is the sub-list for method output_type
-	258, // [258:294] is the sub-list for method input_type
-	258, // [258:258] is the sub-list for extension type_name
-	258, // [258:258] is the sub-list for extension extendee
-	0,   // [0:258] is the sub-list for field type_name
+	152, // 179: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	145, // 180: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	145, // 181: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	81,  // 182: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	145, // 183: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	166, // 184: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	145, // 185: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	57,  // 186: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	84,  // 187: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	84,  // 188: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	166, // 189: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	57,  // 190: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	166, // 191: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	170, // 192: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	145, // 193: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	145, // 194: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	145, // 195: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	166, // 196: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57,  // 197: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	89,  // 198: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	91,  // 199: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	92,  // 200: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	166, // 201: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	145, // 202: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	145, // 203: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 204: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	166, // 205: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 206: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	96,  // 207: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	94,  // 208: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	95,  // 209: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	80,  // 210: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 211: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	102, // 212: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	100, // 213: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	80,  // 214: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	79,  // 215: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	76,  // 216: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	77,  // 217: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 218: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	77,  // 219: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	78,  // 220: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	99,  // 221: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	144, // 222: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	171, // 223: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	172, // 224: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	101, // 225: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	145, // 226: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	157, // 227: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	145, // 228: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	167, // 229: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	173, // 230: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	174, // 231: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 232: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	175, // 233: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	105, // 234: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	104, // 235: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	106, // 236: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	106, // 237: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	145, // 238: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	108, // 239: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	109, // 240: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	145, // 241: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	167, // 242: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	167, // 243: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	112, // 244: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	112, // 245: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	167, // 246: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	167, // 247: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	112, // 248: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 249: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	167, // 250: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	117, // 251: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	117, // 252: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	117, // 253: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	118, // 254: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	109, // 255: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 256: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	167, // 257: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	131, // 258: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 259: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 260: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 261: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 262: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 263: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 264: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 265: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 266: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 267: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 268: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 269: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 270: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 271: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	49,  // 272: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	51,  // 273: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	54,  // 274: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	56,  // 275: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	59,  // 276: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	64,  // 277: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	67,  // 278: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	69,  // 279: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	71,  // 280: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	83,  // 281: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	86,  // 282: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	88,  // 283: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	93,  // 284: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	103, // 285: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	110, // 286: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	113, // 287: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	115, // 288: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	119, // 289: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	121, // 290: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	123, // 291: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	125, // 292: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	127, // 293: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	129, // 294: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 295: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 296: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 297: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 298: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 299: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 300: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 301: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 302: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 303: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 304: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 305: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 306: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	48,  // 307: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	50,  // 308: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	53,  // 309: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	55,  // 310: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	58,  // 311: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	60,  // 312: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	66,  // 313: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	68,  // 314: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	70,  // 315: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	98,  // 316: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	85,  // 317: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	87,  // 318: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	90,  // 319: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	97,  // 320: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	107, // 321: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	111, // 322: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	114, // 323: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	116, // 324: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	120, // 325: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	122, // 326: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	124, // 327: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	126, // 328: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	128, // 329: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	130, // 330: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	295, // [295:331] is the sub-list for method output_type
+	259, // [259:295] is the sub-list for method input_type
+	259, // [259:259] is the sub-list for extension type_name
+	259, // [259:259] is the sub-list for extension extendee
+	0,   // [0:259] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -13954,17 +14037,17 @@ func file_spex_v1_spex_proto_init() {
 	}
 	file_spex_v1_spex_proto_msgTypes[47].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[66].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[74].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[95].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[104].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[112].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[75].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[96].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[105].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[113].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   134,
+			NumMessages:   135,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1479,7 +1479,9 @@ type CountedRecords struct {
 	// When the last one came; 0 means now.
 	Time int64 `protobuf:"varint,8,opt,name=time,proto3" json:"time,omitempty"`
 	// In place of an outcome; see spex.v1.SourceRecords.
-	ReadAgain     []uint64 `protobuf:"fixed64,9,rep,packed,name=read_again,json=readAgain,proto3" json:"read_again,omitempty"`
+	ReadAgain []uint64 `protobuf:"fixed64,9,rep,packed,name=read_again,json=readAgain,proto3" json:"read_again,omitempty"`
+	// Without instance, from feature level 12 on: how many of those that are new in the count have marked their instances.
+	Marked        uint64 `protobuf:"varint,10,opt,name=marked,proto3" json:"marked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1575,6 +1577,13 @@ func (x *CountedRecords) GetReadAgain() []uint64 {
 		return x.ReadAgain
 	}
 	return nil
+}
+
+func (x *CountedRecords) GetMarked() uint64 {
+	if x != nil {
+		return x.Marked
+	}
+	return 0
 }
 
 // RunCount is how many records one run has counted in one input.
@@ -7635,7 +7644,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amissing\x18\x03 \x01(\tR\amissing\"E\n" +
 	"\fCountRecords\x125\n" +
-	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\x8a\x02\n" +
+	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\xa2\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x1a\n" +
@@ -7646,7 +7655,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\binstance\x18\a \x01(\tR\binstance\x12\x12\n" +
 	"\x04time\x18\b \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"read_again\x18\t \x03(\x06R\treadAgain\"H\n" +
+	"read_again\x18\t \x03(\x06R\treadAgain\x12\x16\n" +
+	"\x06marked\x18\n" +
+	" \x01(\x04R\x06marked\"H\n" +
 	"\bRunCount\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\x06R\x05input\x12\x14\n" +

@@ -4714,7 +4714,10 @@ type MissingStep struct {
 	// The most steps that the mark stands for; 0 means any number. The fields from here on are from feature level 12 on.
 	Steps uint32 `protobuf:"varint,13,opt,name=steps,proto3" json:"steps,omitempty"`
 	// Several marks have become this one, so nothing may be missing in parts of its time.
-	Merged        bool `protobuf:"varint,14,opt,name=merged,proto3" json:"merged,omitempty"`
+	Merged bool `protobuf:"varint,14,opt,name=merged,proto3" json:"merged,omitempty"`
+	// For a skipped record: its position, and spex.types.v1.Reading.again.
+	Position      *v1.Position `protobuf:"bytes,20,opt,name=position,proto3" json:"position,omitempty"`
+	Again         int64        `protobuf:"varint,21,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4845,6 +4848,20 @@ func (x *MissingStep) GetMerged() bool {
 		return x.Merged
 	}
 	return false
+}
+
+func (x *MissingStep) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *MissingStep) GetAgain() int64 {
+	if x != nil {
+		return x.Again
+	}
+	return 0
 }
 
 // Possibilities is what the missing steps of an instance may have done so far, and what else is in doubt about it.
@@ -7050,7 +7067,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
 	"exactSince\x12(\n" +
 	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\x12*\n" +
-	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xf0\x02\n" +
+	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xbb\x03\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -7067,7 +7084,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aprocess\x18\v \x01(\x04R\aprocess\x12\x1d\n" +
 	"\aversion\x18\f \x01(\x04H\x00R\aversion\x88\x01\x01\x12\x14\n" +
 	"\x05steps\x18\r \x01(\rR\x05steps\x12\x16\n" +
-	"\x06merged\x18\x0e \x01(\bR\x06mergedB\n" +
+	"\x06merged\x18\x0e \x01(\bR\x06merged\x123\n" +
+	"\bposition\x18\x14 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x14\n" +
+	"\x05again\x18\x15 \x01(\x03R\x05againB\n" +
 	"\n" +
 	"\b_version\"\xfd\x01\n" +
 	"\rPossibilities\x12\x16\n" +
@@ -7475,51 +7494,52 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	68,  // 112: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
 	41,  // 113: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
 	39,  // 114: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	98,  // 115: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	40,  // 116: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	24,  // 117: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	33,  // 118: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	39,  // 119: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	34,  // 120: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	82,  // 121: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	99,  // 122: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	43,  // 123: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	83,  // 124: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	67,  // 125: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	69,  // 126: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 127: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	86,  // 128: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	47,  // 129: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	100, // 130: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	67,  // 131: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 132: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	69,  // 133: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	94,  // 134: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	68,  // 135: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	77,  // 136: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 137: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	84,  // 138: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	95,  // 139: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	32,  // 140: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	96,  // 141: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	98,  // 142: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	67,  // 143: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 144: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	67,  // 145: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 146: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	69,  // 147: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	101, // 148: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	69,  // 149: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	102, // 150: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 151: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	67,  // 152: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	103, // 153: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	86,  // 154: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
-	155, // [155:155] is the sub-list for method output_type
-	155, // [155:155] is the sub-list for method input_type
-	155, // [155:155] is the sub-list for extension type_name
-	155, // [155:155] is the sub-list for extension extendee
-	0,   // [0:155] is the sub-list for field type_name
+	88,  // 115: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	98,  // 116: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	40,  // 117: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	24,  // 118: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	33,  // 119: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	39,  // 120: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	34,  // 121: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	82,  // 122: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	99,  // 123: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	43,  // 124: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	83,  // 125: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	67,  // 126: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 127: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 128: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	86,  // 129: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	47,  // 130: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	100, // 131: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	67,  // 132: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 133: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	69,  // 134: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	94,  // 135: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 136: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	77,  // 137: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 138: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	84,  // 139: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	95,  // 140: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	32,  // 141: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	96,  // 142: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	98,  // 143: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	67,  // 144: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 145: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	67,  // 146: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 147: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	69,  // 148: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	101, // 149: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	69,  // 150: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	102, // 151: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 152: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	67,  // 153: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	103, // 154: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	86,  // 155: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	156, // [156:156] is the sub-list for method output_type
+	156, // [156:156] is the sub-list for method input_type
+	156, // [156:156] is the sub-list for extension type_name
+	156, // [156:156] is the sub-list for extension extendee
+	0,   // [0:156] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }

@@ -3544,7 +3544,11 @@ type Reading struct {
 	// row_time is when the row was created, so it counts only for a row that cannot have left the initial state.
 	RowTimeIsCreation bool `protobuf:"varint,15,opt,name=row_time_is_creation,json=rowTimeIsCreation,proto3" json:"row_time_is_creation,omitempty"`
 	// For an update whose old row is unknown: the time of its commit. It replaces an event time that the instance has had before.
-	FallbackTime  int64 `protobuf:"varint,16,opt,name=fallback_time,json=fallbackTime,proto3" json:"fallback_time,omitempty"`
+	FallbackTime int64 `protobuf:"varint,16,opt,name=fallback_time,json=fallbackTime,proto3" json:"fallback_time,omitempty"`
+	// The record could not be mapped, and the request has what was readable of one of its steps; action and to_state may both be empty.
+	// It stores no step and moves no position. It marks the instance as lacking that step, unless the position was read. Its effect is
+	// EFFECT_SKIPPED. It needs feature level 12.
+	Skipped       bool `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3689,6 +3693,13 @@ func (x *Reading) GetFallbackTime() int64 {
 		return x.FallbackTime
 	}
 	return 0
+}
+
+func (x *Reading) GetSkipped() bool {
+	if x != nil {
+		return x.Skipped
+	}
+	return false
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -4798,7 +4809,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xf4\x03\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\x8e\x04\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -4819,7 +4830,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"commitTime\x12\x19\n" +
 	"\brow_time\x18\x0e \x01(\x03R\arowTime\x12/\n" +
 	"\x14row_time_is_creation\x18\x0f \x01(\bR\x11rowTimeIsCreation\x12#\n" +
-	"\rfallback_time\x18\x10 \x01(\x03R\ffallbackTime\"\xa4\x01\n" +
+	"\rfallback_time\x18\x10 \x01(\x03R\ffallbackTime\x12\x18\n" +
+	"\askipped\x18\x11 \x01(\bR\askipped\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +

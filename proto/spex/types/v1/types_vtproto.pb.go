@@ -968,6 +968,18 @@ func (m *Reading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Skipped {
+		i--
+		if m.Skipped {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
+	}
 	if m.FallbackTime != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.FallbackTime))
 		i--
@@ -2054,6 +2066,9 @@ func (m *Reading) SizeVT() (n int) {
 	}
 	if m.FallbackTime != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.FallbackTime))
+	}
+	if m.Skipped {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -5134,6 +5149,26 @@ func (m *Reading) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Skipped", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Skipped = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
