@@ -98,6 +98,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	}
 	p := m.spec(in.spec)
 	missing := p.missingStep(in, c, reason, arrived, m.closeness(p, in))
+	rec.describeSkipped(missing, c)
 	if marks, isNew := m.withStep(in.missing, missing, c.GetRequestId()); isNew {
 		m.excuseBy(rec, p, marks)
 	}
@@ -176,8 +177,10 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := newMissingStep(c, reason, arrived)
+	rec.describeSkipped(missing, c)
 	full := len(rec.unborn) == lack.MaxSteps && m.level < feature.OneStep
-	if rec.incarnation|c.GetIncarnation() != 0 || full {
+	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
+	if ofEarlierInstance || full {
 		return
 	}
 	if m.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts

@@ -28,6 +28,9 @@ func (w *stepWay) markOf(req *request) *ownMark {
 		return nil
 	}
 	like := newMissingStep(c, "", req.arrived)
+	if i := findSkipped(in.missing, c); i >= 0 {
+		like = in.missing[i]
+	}
 	i := in.missing.Find(like)
 	if i < 0 && in.missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
 		like = &statev1.MissingStep{Request: requests.HashOf(requests.Step, "", c.GetRequestId())}
