@@ -111,6 +111,9 @@ func (a *accountant) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
+	if isSkipped(c) { // spex ingest counts the record
+		return
+	}
 	a.count(c, a.outcomeOf(c, res))
 }
 
@@ -310,8 +313,13 @@ func (a *accountant) countRecords(cmd *statev1.CountRecords) Result {
 		if c.GetInstance() != "" {
 			example = &statev1.ReportRecord{Time: at, Step: StepRef{Key: Key{c.GetNamespace(), c.GetInstance()}}.Proto()}
 		}
-		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), ledger.Outcome(c.GetOutcome()))
-		s.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
+		outcome := ledger.Outcome(c.GetOutcome())
+		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
+		added := s.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
+		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
+		if unmarked && s.level >= feature.AllHoles {
+			s.ledger.NoteUnmarked(key, at)
+		}
 	}
 	return Result{}
 }

@@ -102,8 +102,8 @@ type books struct {
 type line struct {
 	count            uint64
 	instance, detail string
-	// changed is books.changes at its last change.
-	changed int64
+	// changed is books.changes at its last change, and unnamed at the last change for a record without an instance.
+	changed, unnamed int64
 }
 
 // receive counts a record at the entrance.
@@ -169,6 +169,9 @@ func (b *books) addLocked(e entry, n int64) {
 	l.changed = b.changes.Add(1)
 	if reason != unmatched.reason() {
 		b.doubts.Add(1)
+	}
+	if e.instance == "" || spec.CheckIdentifier("", e.instance) != nil {
+		l.unnamed = l.changed
 	}
 }
 
@@ -240,7 +243,7 @@ func (b *books) report(after int64) *spexv1.SourceRecords {
 			continue
 		}
 		c := &spexv1.RecordCount{Spec: k.spec, Reason: k.reason, Input: k.input, Count: l.count, Detail: shorten(l.detail)}
-		if spec.CheckIdentifier("", l.instance) == nil {
+		if l.unnamed <= after && l.unnamed != l.changed {
 			c.Instance = l.instance
 		}
 		records.Counts = append(records.Counts, c)

@@ -5,7 +5,7 @@ import { h, name } from '../dom.js';
 import { aboutVersion, api, transition } from '../api.js';
 import { many, moves } from '../charts.js';
 import { triageForm } from '../decision.js';
-import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
+import { allBlindSpots, course, decided, firstOf, headingOf, headlineOf, lastOf, lookOf, missing, nearbyLosses, span, stateOf, titleOf, upgrade, worstFirst } from '../deviations.js';
 import { exampleOf, inCommon, loadDiagnosis } from '../diagnosis.js';
 import { possibleMark, possibleTitle } from '../doubts.js';
 import { ago, moment, number } from '../format.js';
@@ -149,7 +149,9 @@ function notChecked({ found, spot: b }) {
     : headline(lookOf(b), 'Not checked', [stateOf(b), ` ${headingOf(b)}`]);
   return [top, missing(found),
     h('div.split.detail', { 'data-key': b.id },
-      h('div', null, h('p.explanation', null, name(b.text)), h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
+      h('div', null, h('p.explanation', null, name(b.text)),
+        b.kind === 'rule_unchecked' && b.example ? h('p', null, name(b.example.explanation)) : null,
+        h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
         facts([Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)], b.last_time && ['Last', ago(b.last_time)]])),
       h('aside', null, b.marks.length ? form : null),
       h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(examples)) : null,
@@ -172,6 +174,7 @@ export function view(data, params) {
         d.consequences ? h('p.consequences', null, consequences(d)) : null,
         d.triage ? h('p.decided', null, decided(d)) : null,
         d.advice ? h('p', null, name(d.advice)) : null,
+        ...nearbyLosses(d, 'p'),
         facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
         inCommon(diagnosis), exampleOf(d, example, diagnosis, params, r?.rule)),
       h('aside', null, d.course.length ? chart(d, found.periods) : null,

@@ -4,7 +4,7 @@ import { h, name } from '../dom.js';
 import { api, settings } from '../api.js';
 import { ago, count, moment, number } from '../format.js';
 import { change, command, consequences, empty, headline, instanceLink, lastViews, link, specLink, table } from '../parts.js';
-import { allBlindSpots, blindSpots, course, firstOf, headlineOf, isPossible, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, possibleList, stateOf, titleOf, upgrade } from '../deviations.js';
+import { allBlindSpots, blindSpots, course, firstOf, headlineOf, isPossible, lastDecision, lastOf, linkTo, lookOf, lookOfAll, missing, nearbyLosses, possibleList, stateOf, titleOf, upgrade } from '../deviations.js';
 import { commandOf, countIn, filters, requestOf, toView } from '../filters.js';
 import { boxOf, boxOfAll, holdStill, selectionBar } from '../selection.js';
 import { health, latest } from './cluster.js';
@@ -68,7 +68,8 @@ function row(d, periods) {
         d.left ? h('small.unknown', 'It has left this view. Somebody may have marked or assigned it.') : null,
         d.consequences ? h('small', consequences(d, 1)) : null,
         d.triage?.state ? h('small.decided', lastDecision(d.triage, d.state)) : null,
-        d.advice ? h('small', name(d.advice)) : null],
+        d.advice ? h('small', name(d.advice)) : null,
+        ...nearbyLosses(d, 'small')],
       owner ? h('a', toView({ owner, unassigned: '' }), name(owner)) : null,
       course(d, periods), number(d.count),
       [ago(lastOf(d)), d.last_instance ? h('small', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],

@@ -24,6 +24,9 @@ func (r *Refusals) StoreDropped(ctx context.Context, dropped *spexv1.DroppedStep
 	for _, c := range counts {
 		c.Outcome = int32(ledger.Dropped)
 		c.Run = &statev1.RunCount{Run: dropped.GetRun(), Count: dropped.GetCount()}
+		if r.catalog.Cluster().FeatureLevel >= feature.AllHoles {
+			c.Marked = uint64(len(dropped.GetSteps()))
+		}
 	}
 	return r.store(ctx, counts)
 }

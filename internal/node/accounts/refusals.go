@@ -91,6 +91,9 @@ func (r *Refusals) Add(ctx context.Context, refusal Refusal) {
 	for _, c := range counts {
 		key := ledger.OutcomeKey(c.Namespace, c.Spec, c.Reporter, ledger.Outcome(c.Outcome))
 		c.Run.Count += r.pending[key].GetRun().GetCount()
+		if earlier := r.pending[key]; earlier != nil && earlier.Instance == "" { // a count with an instance has marked all of its instances
+			c.Instance = ""
+		}
 		r.pending[key] = c
 		r.wake.Set()
 	}

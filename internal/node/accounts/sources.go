@@ -69,6 +69,9 @@ func ofRecords(req *spexv1.SetWatermarkRequest, spec string) (counts []*statev1.
 		})
 		if same >= 0 {
 			counts[same].Run.Count += r.GetCount()
+			if r.GetInstance() == "" {
+				counts[same].Instance = ""
+			}
 			continue
 		}
 		run := &statev1.RunCount{Run: req.GetRun(), Input: input, Count: r.GetCount()}

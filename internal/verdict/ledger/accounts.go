@@ -98,8 +98,9 @@ func (l Ledger) Bounded(k Key, knownNamespace func() bool) Key {
 	return k
 }
 
-// CountRun raises the count that a run has for an outcome in one input. A repetition changes nothing. example may be nil.
-func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, example *statev1.ReportRecord) {
+// CountRun raises the count that a run has for an outcome in one input, and returns by how much. A repetition changes nothing.
+// example may be nil.
+func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, example *statev1.ReportRecord) (added uint64) {
 	e := l.edit(k)
 	var before uint64
 	runs := []*statev1.RunCount{run}
@@ -114,10 +115,18 @@ func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, 
 		}
 	}
 	if run.GetCount() <= before {
-		return
+		return 0
 	}
 	e.Runs, e.Detail = runs, cmp.Or(detail, e.Detail)
 	e.count(run.GetCount()-before, at, example)
+	l.store(e)
+	return run.GetCount() - before
+}
+
+// NoteUnmarked adds a time to the course of an outcome, at which the outcome has counted something that marked no instance.
+func (l Ledger) NoteUnmarked(k Key, at int64) {
+	e := l.edit(k)
+	e.Course.Add(at)
 	l.store(e)
 }
 
@@ -135,6 +144,9 @@ func (l Ledger) ReadAgain(namespace, spec, reporter string, run uint64, inputs [
 			} else {
 				e.Runs = append(e.Runs, r)
 			}
+		}
+		if e.Withdrawn >= e.Count {
+			e.Course = Course{}
 		}
 		l.store(&e)
 	}

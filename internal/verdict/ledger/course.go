@@ -82,6 +82,16 @@ func (c Course) End(last int64) int64 {
 	return min(last, (c.now.minute+length(c.now.minute, minuteOf(last)))*int64(time.Minute)-1)
 }
 
+// LastWithin returns the start of the newest period that overlaps a span of time, or 0. All times are in Unix nanoseconds.
+func (c Course) LastWithin(from, until int64) int64 {
+	for _, p := range slices.Backward(c.periods()) {
+		if p.minute <= minuteOf(until) && p.minute+length(p.minute, c.now.minute) > minuteOf(from) {
+			return p.minute * int64(time.Minute)
+		}
+	}
+	return 0
+}
+
 // Spread returns the counts of n periods from start on, or nil if all are 0. What is only known to be in one of several counts for
 // the first of them.
 func (c Course) Spread(start time.Time, each time.Duration, n int) (counts []int64) {

@@ -40,6 +40,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	default:
 		b.Kind = Unaccounted
 	}
+	b.UnmarkedCourse = unmarkedCourse(e, outcome)
 	last := e.Last
 	if outcome.IsRefusal() && e.Withdrawn > 0 && len(e.Runs) == 0 { // the last step may have been judged since
 		last = lastStanding(e)
@@ -143,6 +144,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		sum := sumOf(part)
 		sum.Total, sum.Count, sum.Instances = sum.Total+part.Total, sum.Count+part.Count, sum.Instances+part.Instances
 		sum.Occurrences = newestCases(sum.Occurrences, part.Occurrences)
+		sum.UnmarkedCourse = ledger.CourseOf(sum.UnmarkedCourse).Plus(ledger.CourseOf(part.UnmarkedCourse)).Flat()
 		if nanos(part.Example.GetTime()) > nanos(sum.Example.GetTime()) {
 			sum.Example, sum.Text = part.Example, part.Text
 			sum.Possible, sum.SpecVersion = part.Possible, part.SpecVersion
@@ -174,7 +176,7 @@ func newestCases(a, b []*spexv1.Occurrence) []*spexv1.Occurrence {
 func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	for _, b := range f.outcomeSums() {
 		young := min(b.Instances, b.Count)
-		b.Instances = 0
+		b.Instances, b.UnmarkedCourse = 0, nil
 		switch through := req.GetSettling().GetAwaitThrough(); {
 		case req.GetSettling() == nil || young == 0:
 		case b.Possible != nil && !settle.AwaitsNone(req.GetSettling()): // a gate counts a possible deviation at once

@@ -1,0 +1,83 @@
+package triage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// A loss whose instance is unknown excuses nobody, or one cut line of a log would hide every fault. The deviations of its time name it.
+
+const (
+	// A loss is of the time of a deviation if Spex has heard of it at most lossBefore earlier, or lossAfter later.
+	lossBefore, lossAfter = time.Hour, 5 * time.Minute
+	// shownLosses bounds the losses beside a deviation.
+	shownLosses = 3
+)
+
+// unmarkedLoss is a blind spot with the times at which it has marked no instance.
+type unmarkedLoss struct {
+	id, spec, what string
+	course         ledger.Course
+}
+
+// unmarkedCourse returns when an outcome has counted something that marked no instance. Earlier releases have kept only the last time.
+func unmarkedCourse(e *ledger.Entry, outcome ledger.Outcome) []int64 {
+	course := e.Course
+	withoutInstances := outcome == ledger.Gap || outcome == ledger.BadRecord && len(e.Recent) == 0
+	if withoutInstances {
+		course.Add(e.Last)
+	}
+	return course.Flat()
+}
+
+// whatWasLost returns the words for a blind spot that may have lost steps, and otherwise "".
+func whatWasLost(b *spexv1.BlindSpot) string {
+	switch {
+	case b.Kind == Dropped:
+		return "clients dropped steps"
+	case b.Kind == Refused:
+		return "Spex refused steps from " + b.Reporter
+	case b.Reason == ledger.Gap.String():
+		return fmt.Sprintf("the source %q had a gap", cmp.Or(b.Source, b.Reporter))
+	case b.Kind == SourceLost && IsLoss(b), b.Reason == ledger.UnknownValue.String():
+		return fmt.Sprintf("the source %q skipped records", cmp.Or(b.Source, b.Reporter))
+	}
+	return ""
+}
+
+func (f Findings) unmarkedLosses() (losses []unmarkedLoss) {
+	for _, b := range f.outcomeSums() {
+		what := whatWasLost(b)
+		if b.Count > 0 && len(b.UnmarkedCourse) > 0 && what != "" {
+			identify(b)
+			losses = append(losses, unmarkedLoss{b.Id, b.Spec, what, ledger.CourseOf(b.UnmarkedCourse)})
+		}
+	}
+	return losses
+}
+
+// nearbyLosses returns the losses from the time of a deviation, the newest first.
+func nearbyLosses(d *spexv1.DeviationInfo, losses []unmarkedLoss) (nearby []*spexv1.NearbyLoss) {
+	last := nanos(d.LastStoredTime)
+	first := min(cmp.Or(nanos(d.FirstTime), last), last)
+	times := map[string]int64{}
+	for _, l := range losses {
+		if l.spec != "" && l.spec != d.Spec {
+			continue
+		}
+		at := l.course.LastWithin(first-int64(lossBefore), last+int64(lossAfter))
+		if at == 0 {
+			continue
+		}
+		times[l.id] = at
+		text := fmt.Sprintf("Around %s, %s. Spex cannot tell which instances lack those steps.", time.Unix(0, at).UTC().Format("2006-01-02 15:04Z"), l.what)
+		nearby = append(nearby, &spexv1.NearbyLoss{Id: l.id, Text: text})
+	}
+	slices.SortStableFunc(nearby, func(a, b *spexv1.NearbyLoss) int { return cmp.Compare(times[b.Id], times[a.Id]) })
+	return nearby[:min(len(nearby), shownLosses)]
+}
