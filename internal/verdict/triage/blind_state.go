@@ -48,6 +48,8 @@ var (
 	ofEvents    = []string{Fixed, Known}
 )
 
+const checkClocks = "Check the clocks and time zones of your reporters."
+
 const endsWithInstances = "This line ends when its instances finish in a later step or are gone"
 
 // lives has every kind. Those without marks say that the list itself is not complete yet.
@@ -74,7 +76,7 @@ var lives = map[string]life{
 	Dropped:        {groupReporter, ofEvents, "The logs of your services say why."},
 	DataDiffers:    {groupReporter, ofEvents, ""},
 	RuleUnchecked:  {groupReporter, ofEvents, endsWithInstances + ", or when the rule changes."},
-	ImpossibleTime: {groupReporter, ofEvents, "Check the clocks and time zones of your reporters. " + endsWithInstances + "."},
+	ImpossibleTime: {groupReporter, ofEvents, checkClocks + " " + endsWithInstances + "."},
 	OrderUnknown:   {groupReporter, ofEvents, "This line ends when its instances are gone."},
 	LacksStep:      {groupReporter, ofEvents, "'spex instance get' names the step. This line ends when the steps are sent again and take their place, or when its instances are gone."},
 	NoSteps:        {groupReporter, ofCondition, "This line ends with the next step, or when you delete the specification."},
@@ -149,6 +151,9 @@ func AllBlindSpots(resp *spexv1.ListDeviationsResponse) []*spexv1.BlindSpot {
 func (f Findings) addBlindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, spots []*spexv1.BlindSpot, now time.Time) {
 	for _, b := range spots {
 		identify(b)
+		if f.goesOn(b, resp.Checked) {
+			b.Remedy = strings.TrimSpace(cureOf(b) + " " + whyGoesOn)
+		}
 		f.prunedLossOf(b).explain(b)
 		d := AsDeviation(b)
 		d.State = Open

@@ -115,7 +115,7 @@ func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsReques
 	if !ofInstances || asksForThePast || !f.KnowsDoubts {
 		return false
 	}
-	if f.prunedLossOf(b).recurs() {
+	if f.prunedLossOf(b).recurs() || f.goesOn(b, checked) {
 		return false
 	}
 	sum := f.doubtsOf(b)
