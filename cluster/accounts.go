@@ -32,6 +32,14 @@ func (n *Node) MarkMissing(ctx context.Context, marks []*statev1.RefuseStep) {
 	}
 }
 
+// ConfirmMissing is MarkMissing for a caller that sends the marks again after an error.
+func (n *Node) ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) error {
+	if n.catalog.machine.Cluster().FeatureLevel < feature.MissingSteps {
+		return nil
+	}
+	return n.missingSteps.Confirm(ctx, marks)
+}
+
 func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
 	_, err := n.router.OnInstance(ctx, fsm.KeyOf(mark.GetStep().GetKey()), false, req)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
@@ -26,6 +27,11 @@ const (
 // dropCounter is a Backend that lists the steps which clients have given up.
 type dropCounter interface {
 	CountDropped(ctx context.Context, dropped *spexv1.DroppedSteps) error
+}
+
+// missingConfirmer is a Backend that can tell whether marks are stored.
+type missingConfirmer interface {
+	ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) error
 }
 
 // countDropped stores the counts of a batch, and marks the instances of their steps.
@@ -57,6 +63,12 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 		for _, step := range dropped.Steps {
 			marks = append(marks, accounts.MarkOfDropped(dropped.Namespace, step, caller.Limits(method).In(dropped.Namespace)))
 		}
+	}
+	// Marks without a count come from a caller that forgets their steps after the response, as a relay does. With a count they come
+	// beside other steps, which must not wait for the shards of the marks.
+	counted := slices.ContainsFunc(counts, func(dropped *spexv1.DroppedSteps) bool { return dropped.Count > 0 })
+	if confirmer, ok := s.backend.(missingConfirmer); ok && !counted && len(marks) > 0 {
+		return confirmer.ConfirmMissing(ctx, slices.DeleteFunc(marks, func(m *statev1.RefuseStep) bool { return m == nil }))
 	}
 	s.markMissing(ctx, marks)
 	return nil

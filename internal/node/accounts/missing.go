@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/provenance"
@@ -98,6 +99,19 @@ func NewMarks(store func(context.Context, *statev1.RefuseStep) error) *Marks {
 func (m *Marks) Store(ctx context.Context, marks []*statev1.RefuseStep) {
 	ctx, cancel := context.WithTimeout(ctx, storePatience)
 	defer cancel()
+	m.keep(m.send(ctx, marks)...)
+}
+
+// Confirm returns nil once the shards have all of some marks. After an error, the caller must send them again.
+func (m *Marks) Confirm(ctx context.Context, marks []*statev1.RefuseStep) error {
+	if unsent := m.send(ctx, marks); len(unsent) > 0 {
+		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%d of %d missing steps have not reached their shards: try again", len(unsent), len(marks))
+	}
+	return nil
+}
+
+// send returns the marks that their shards may lack.
+func (m *Marks) send(ctx context.Context, marks []*statev1.RefuseStep) (unsent []*statev1.RefuseStep) {
 	var sending errgroup.Group
 	sending.SetLimit(marksAtOnce)
 	failed := make([]bool, len(marks))
@@ -109,13 +123,14 @@ func (m *Marks) Store(ctx context.Context, marks []*statev1.RefuseStep) {
 			return nil
 		})
 	}
-	_ = sending.Wait()       // never fails
-	m.keep(marks[tried:]...) // these come first, or the marks of one dead shard would hold up all others
+	_ = sending.Wait()                        // never fails
+	unsent = append(unsent, marks[tried:]...) // these come first, or the marks of one dead shard would hold up all others
 	for i, mark := range marks {
 		if failed[i] {
-			m.keep(mark)
+			unsent = append(unsent, mark)
 		}
 	}
+	return unsent
 }
 
 func (m *Marks) keep(marks ...*statev1.RefuseStep) {
