@@ -42,7 +42,7 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		filled.Field(r, fields.Get(i), "text")
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
-			level = feature.Order // that of its newest fields
+			level = feature.AllHoles // that of its newest field
 		} else if r.Past != nil {
 			level = feature.FinalAction // that of its newest field
 		} else if protocol.AboutRows(r) {
@@ -75,6 +75,7 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 		{Mapping: 1, CommitTime: 7}:   feature.Order,
 		{Mapping: 1, RowTime: 7}:      feature.Proof,
 		{Mapping: 1, FallbackTime: 7}: feature.Proof,
+		{Mapping: 1, Skipped: true}:   feature.AllHoles,
 	} {
 		r := &spexv1.TransitionRequest{Action: "go", Reading: reading}
 		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)

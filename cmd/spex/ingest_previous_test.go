@@ -28,5 +28,5 @@ steps:
 	s.says("ingest m.yaml", 0, "3 bad")
 	s.says("instance get skips", 0, "lacks a step", `Rule "picked" was not checked`, "!breaks")
 	s.says("instance get hides", 0, `Rule "empty" was not checked`)
-	s.says("instance get wrong", 0, `breaks rule "picked"`, "!lacks")
+	s.says("instance get wrong", 0, `breaks rule "picked"`, "lacks a step")
 }

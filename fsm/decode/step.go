@@ -233,6 +233,8 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			r.RowTimeIsCreation = f.Value != 0
 		case 16<<3 | Number:
 			r.FallbackTime = int64(f.Value)
+		case 17<<3 | Number:
+			r.Skipped = f.Value != 0
 		default:
 			return false
 		}

@@ -76,6 +76,10 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 		p.counts.Kept++
 		p.sayOnce(noteKept, "first", it.step.Id)
 	}
+}
+
+// noteReplaced counts an instance that is judged anew. The caller holds p.mu.
+func (p *Pipeline) noteReplaced(r *spexv1.StepResponse) {
 	if len(r.Reading.GetReplaced()) > 0 {
 		p.counts.Replaced++
 		p.readings.replaced(r.Reading)

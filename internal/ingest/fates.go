@@ -24,10 +24,11 @@ const (
 )
 
 // countRecord gives a record that was mapped its fate. The caller holds p.mapMu.
-func (p *Pipeline) countRecord(r *source.Record, steps int, failure error) {
+func (p *Pipeline) countRecord(r *source.Record, requests []*spexv1.TransitionRequest, failure error) {
+	steps, marks := splitMarks(requests)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.counts.Steps += int64(steps)
+	p.counts.Steps += int64(len(steps))
 	if r.Incomplete != "" {
 		p.sayOnce("changes are mapped as they are, and count as not checked: "+r.Incomplete, "first", mapping.PlaceOf(r))
 	}
@@ -39,8 +40,12 @@ func (p *Pipeline) countRecord(r *source.Record, steps int, failure error) {
 	switch outcome := p.mapper.Outcome; {
 	case failure != nil && p.ready != nil:
 		e = p.entryOf(bad, r, fmt.Sprintf("The record at %s is malformed. %s", r.Place, seeAside))
+		e.instance = r.Marked
 	case failure != nil:
 		e = p.entryOf(bad, r, describeBad("The record at "+r.Place.String(), failure))
+		if len(marks) > 0 {
+			e.instance = marks[0].Id
+		}
 	case r.Incomplete != "":
 		e = p.entryOf(incomplete, r, r.Incomplete)
 	case outcome.Withheld:
@@ -48,7 +53,7 @@ func (p *Pipeline) countRecord(r *source.Record, steps int, failure error) {
 		e = p.entryOf(incomplete, r, detailWithheld)
 	case outcome.Doubt != nil:
 		e = p.doubtLocked(outcome.Doubt, mapping.PlaceOf(r), inputOf(p.Mapping, r.Place, r.Position))
-	case steps > 0 || outcome.Elsewhere:
+	case len(steps) > 0 || outcome.Elsewhere:
 		e = entry{fate: passed}
 	case outcome.Ignored:
 		e = entry{fate: unmatched, spec: p.Mapping.SpecOf(r.Table)}
@@ -118,12 +123,16 @@ func (p *Pipeline) countEditLocked(it *item, r *spexv1.StepResponse) {
 
 // countStep counts a step that no shard counts in that way.
 func (p *Pipeline) countStep(f fate, it *item, detail string) {
+	p.books.add(p.entryOfStep(f, it, detail), 1)
+}
+
+func (p *Pipeline) entryOfStep(f fate, it *item, detail string) entry {
 	e := entry{fate: f, spec: it.step.Spec, instance: it.step.Id, input: inputOf(p.Mapping, it.place, it.at), detail: detail}
 	if it.ready != nil && !slices.Contains(p.specNames(), e.spec) {
 		e.spec = ""
 	}
 	e.of = it.fingerprint().with(p.Mapping.Checksum) // another mapping makes other steps
-	p.books.add(e, 1)
+	return e
 }
 
 // countRefusal counts a step that Spex has refused for good.
@@ -140,5 +149,9 @@ func (p *Pipeline) countRefusal(it *item, why error) {
 	if it.ready != nil {
 		advice = seeAside
 	}
-	p.countStep(refused, it, fmt.Sprintf("A step of the record at %s was refused%s. %s", it.place, reason, advice))
+	e := p.entryOfStep(refused, it, fmt.Sprintf("A step of the record at %s was refused%s. %s", it.place, reason, advice))
+	if errors.Is(why, client.ErrPermissionDenied) { // the token may not mark the instance either
+		e.instance = ""
+	}
+	p.books.add(e, 1)
 }

@@ -71,8 +71,15 @@ func (p output) Add(ctx context.Context, of *source.Record, step *spexv1.Transit
 	if err := p.awaitRoom(ctx); err != nil {
 		return err
 	}
-	p.count(func(c *Counts) { c.Steps++ })
-	return p.pass([]*spexv1.TransitionRequest{step}, &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database, Transaction: of.Transaction})
+	if !step.Reading.GetSkipped() {
+		p.count(func(c *Counts) { c.Steps++ })
+	}
+	r := &source.Record{Place: of.Place, Key: []string{}, Time: of.Time, Database: of.Database, Transaction: of.Transaction}
+	unsent, err := p.pass([]*spexv1.TransitionRequest{step}, r)
+	if err != nil {
+		return err
+	}
+	return p.markApart(ctx, unsent, r)
 }
 
 // Skip implements join.Output.

@@ -42,6 +42,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -77,7 +78,7 @@ type Options struct {
 	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
 	// Memos keeps what the source remembers. With nil, it remembers nothing.
 	Memos Memos
-	// Relaying is needed if the source has steps. Without it, a skipped record marks no instance.
+	// Relaying is needed if the source has steps. Below feature.AllHoles, the marks for skipped records need it too.
 	Relaying Relaying
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
@@ -87,6 +88,8 @@ type Options struct {
 	Comparing source.Comparing
 	// Look, in the place of Cluster, gets each step, and the source confirms nothing. Its error ends the run.
 	Look func(source.Place, *spexv1.TransitionRequest) error
+	// DryRun, with Look, also warns of what a real run would leave unchecked.
+	DryRun bool
 	// Specifications stand for those of a cluster, with Look.
 	Specifications []*typesv1.Specification
 	// Recorded, with Look, is read in the place of the mapping's source. It has a sample of the rows, and some of their changes.
@@ -111,6 +114,8 @@ type Pipeline struct {
 	// recognised is when the cluster was last found to be that.
 	recognised atomic.Pointer[time.Time]
 	keepsMemos atomic.Bool
+	// level is the feature level of the cluster, and 0 with Look.
+	level atomic.Uint32
 	// keepsAccounts is set if the cluster took the counts of the books when the run began.
 	keepsAccounts bool
 	// opened counts the news of gaps.
@@ -183,6 +188,11 @@ func New(o Options) (*Pipeline, error) {
 	p.specs = specs{cluster: o.Cluster, mapping: o.Mapping, log: o.Log, declare: p.declare, known: map[string]*typesv1.Specification{}, said: map[string]bool{}}
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
+	}
+	if o.DryRun {
+		for _, warning := range p.mapper.WithoutBegins() {
+			o.Log.Warn(warning)
+		}
 	}
 	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Expected: p.expected, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
@@ -360,25 +370,25 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		return err
 	}
 	p.specs.refresh(ctx)
-	lost, err := p.mapAndPass(r, stepsOf)
-	if err != nil || len(lost) == 0 || p.Relaying == nil {
+	unsent, err := p.mapAndPass(r, stepsOf)
+	if err != nil {
 		return err
 	}
-	return p.markLost(ctx, lost)
+	return p.markApart(ctx, unsent, r)
 }
 
-// mapAndPass is the part of take that needs the mapper. It returns the result of Mapper.TakeLost.
-func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) ([]*spexv1.MissingStep, error) {
+// mapAndPass is the part of take that needs the mapper. It returns the result of pass.
+func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) ([]*spexv1.TransitionRequest, error) {
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	p.mapper.Outcome = mapping.Outcome{}
 	steps, err := stepsOf(p.mapper)
-	steps, withheld := p.withoutDoubtful(steps, r)
+	steps, withheld := p.withoutDoubtful(withMarks(steps, p.mapper.TakeLost()), r)
 	p.mapper.Outcome.Withheld = withheld
 	for _, warning := range p.mapper.TakeWarnings() {
 		p.Log.Warn(warning, "place", mapping.PlaceOf(r))
 	}
-	p.countRecord(r, len(steps), err)
+	p.countRecord(r, steps, err)
 	if ids := p.mapper.TakeMissed(); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)
 	}
@@ -390,23 +400,27 @@ func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([
 			return nil, err
 		}
 	}
-	return p.mapper.TakeLost(r), p.pass(steps, r)
+	return p.pass(steps, r)
 }
 
-// pass queues the steps of a record, or shows them to Look.
-func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record) error {
+// pass queues the steps and the marks of a record, or shows the steps to Look. It returns the marks that are left for markApart.
+func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record) (unsent []*spexv1.TransitionRequest, err error) {
+	judged, marks := splitMarks(steps)
+	if p.level.Load() < feature.AllHoles {
+		steps, unsent = judged, marks
+	}
 	p.readings.attach(steps, r)
 	if p.Look == nil {
-		p.progress.saw(steps)
+		p.progress.saw(judged)
 		p.queue.add(steps, r)
-		return nil
+		return unsent, nil
 	}
 	for _, step := range steps {
 		if err := p.Look(r.Place, step); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // Mark implements source.Sink.

@@ -92,7 +92,9 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		step.Transaction = transaction
 		at := step.Position
 		if at == nil {
-			step.Reading = nil
+			if !step.Reading.GetSkipped() {
+				step.Reading = nil
+			}
 			continue
 		}
 		sibling := func(o *spexv1.TransitionRequest) bool {
@@ -169,7 +171,7 @@ func (rs *readings) endsEarly() bool {
 // merged returns a shared reading with what the mapping has said about a step, which may be nil. proto.Merge takes much longer.
 // The times of rows are left out unless withTimes is set.
 func merged(shared, own *typesv1.Reading, withTimes bool) *typesv1.Reading {
-	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState()}
+	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped()}
 	if withTimes {
 		r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
 	}

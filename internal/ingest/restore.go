@@ -82,6 +82,7 @@ func (p *Pipeline) follow(v *spexv1.GetVersionResponse, asked time.Time) {
 	}
 	p.readings.tellsCommits.Store(v.GetClusterFeatureLevel() >= feature.Order)
 	p.keepsMemos.Store(v.GetClusterFeatureLevel() >= feature.Memos)
+	p.level.Store(v.GetClusterFeatureLevel())
 	p.recognised.Store(&asked)
 }
 

@@ -164,6 +164,9 @@ func isAny(err error, reasons []error) bool {
 }
 
 func (p *Pipeline) refused(it item, err error) {
+	if it.step.Reading.GetSkipped() { // its record is counted, and Spex marks the instance of a malformed request by itself
+		return
+	}
 	if it.deletion && errors.Is(err, client.ErrInstanceInUse) {
 		// The key of a deleted row may fit the steps of several specifications.
 		p.count(func(c *Counts) { c.Effects[client.EffectSkipped]++ })

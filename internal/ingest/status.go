@@ -151,6 +151,10 @@ func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult
 			if r == nil {
 				continue
 			}
+			p.noteReplaced(r)
+			if batch[i].step.Reading.GetSkipped() {
+				continue
+			}
 			p.noteDropped(&batch[i], r)
 			p.countEditLocked(&batch[i], r)
 			effect := r.Effect

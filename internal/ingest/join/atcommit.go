@@ -22,7 +22,7 @@ func (c *commit) touch(steps []*request) {
 	for _, step := range steps {
 		isStep := step.Action != "" || step.ToState != step.FromState
 		switch {
-		case c.mapping.AtCommit[step.Spec] == "", step.Resync:
+		case c.mapping.AtCommit[step.Spec] == "", step.Resync, step.Reading.GetSkipped():
 		case step.Forget:
 			c.touched.Set(step.Id, "", 0)
 		case isStep:

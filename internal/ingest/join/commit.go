@@ -223,6 +223,11 @@ func (c *commit) ready(facts []*request) []*request {
 			c.begun.Set(step.Id, beginning{b.Change, b.Held + 1}, 0)
 			return true
 		}
+		if step.Reading.GetSkipped() { // a mark uses up no position, or the steps would be numbered otherwise than by earlier releases
+			ahead := c.positions
+			step.Position = ahead.next()
+			return c.past != nil && c.past.Gap
+		}
 		step.Position = c.next()
 		return !c.past.meanwhile(step)
 	})

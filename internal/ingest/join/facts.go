@@ -40,6 +40,7 @@ func (c *commit) own(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*re
 	facts, err := c.became(m, t, f, n)
 	if len(facts) == 0 && err == nil && !n.Whole && f.Kind == mapping.Once && n.Last == c.number && m.Lacks(f, n.After) {
 		err = fmt.Errorf("once (%s) reads a large value that the update did not send: table %s needs REPLICA IDENTITY FULL, which docs/reference/postgres.md says how to set safely", f.Place, t.Name)
+		facts = c.lost(m, f, onceKey(f, t.counted.Values(n.After)), n)
 	}
 	return facts, err
 }
@@ -57,6 +58,15 @@ func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]
 	if c.said[key] = true; n.Moved && f.OnDelete != "" { // the deletion of the old key has ended that row
 		n = net{After: n.After, Known: true, Inserted: true}
 	}
+	steps, err := c.newlyTrue(m, t, f, key, n)
+	if err != nil || len(steps) == 0 && m.UnknownInRow(f, n.After, c.now()) != nil {
+		steps = c.lost(m, f, key, n)
+	}
+	return steps, err
+}
+
+// newlyTrue is became for a row that is not dealt with yet, without marks.
+func (c *commit) newlyTrue(m *mapping.Mapper, t *table, f *mapping.Fact, key uint64, n net) ([]*request, error) {
 	facts, why := m.Facts(f, n.After, c.now())
 	nowhere := errors.Is(why, mapping.ErrNoInstance)
 	if !nowhere {
@@ -129,11 +139,11 @@ func (c *commit) deleted(m *mapping.Mapper, t *table, f *mapping.Fact, n net) (s
 	}
 	if f.OnDelete != "" {
 		if !n.Known {
-			return nil, fmt.Errorf("the step in %s needs the deleted row, which the database did not send", f.Place)
+			return c.lostDeletion(m, f, key, n), fmt.Errorf("the step in %s needs the deleted row, which the database did not send", f.Place)
 		}
 		held, err := m.Facts(f, n.Before, c.then())
 		if err != nil && !errors.Is(err, mapping.ErrNoInstance) {
-			return nil, err
+			return c.lostDeletion(m, f, key, n), err
 		}
 		steps = c.takenBack(f, key, c.goingOn(m, held))
 	}

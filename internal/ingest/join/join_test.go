@@ -157,6 +157,8 @@ type recorder struct {
 	bad    []string
 	doubts []*mapping.Doubt
 	marks  int
+	// lost has the marks for skipped rows.
+	lost []*request
 	// forgotten has the instances that were told to forget the key of a row.
 	forgotten []string
 }
@@ -173,15 +175,26 @@ func (o *recorder) Take(_ context.Context, r *source.Record, f func(*mapping.Map
 	if d := o.mapper.Outcome.Doubt; d != nil {
 		o.Doubt("", d)
 	}
-	if o.steps = append(o.steps, steps...); err != nil {
+	o.keep(steps...)
+	if err != nil {
 		return o.Skip(r.Table, err)
 	}
 	return nil
 }
 
 func (o *recorder) Add(_ context.Context, _ *source.Record, step *request) error {
-	o.steps = append(o.steps, step)
+	o.keep(step)
 	return nil
+}
+
+func (o *recorder) keep(requests ...*request) {
+	for _, r := range requests {
+		if r.Reading.GetSkipped() {
+			o.lost = append(o.lost, r)
+		} else {
+			o.steps = append(o.steps, r)
+		}
+	}
 }
 
 func (o *recorder) Doubt(_ string, d *mapping.Doubt) { o.doubts = append(o.doubts, d) }

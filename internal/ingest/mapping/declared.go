@@ -23,15 +23,13 @@ type declared struct {
 	// actions and states are sorted.
 	actions, states []string
 	types           map[string]typesv1.DataType
-	// follows is the result of rules.Set.Follows.
-	follows bool
 }
 
 func declaredIn(def *typesv1.Specification) *declared {
 	if compiled, err := compile.Specification(def); err == nil { // the rules of a later release stay without programs
 		def = compiled
 	}
-	d := &declared{Specification: def, types: map[string]typesv1.DataType{}, follows: rules.New(def).Follows()}
+	d := &declared{Specification: def, types: map[string]typesv1.DataType{}}
 	actions, states := map[string]bool{}, map[string]bool{}
 	for _, t := range def.GetTransitions() {
 		actions[t.GetAction()], states[t.GetFrom()], states[t.GetTo()] = true, true, true

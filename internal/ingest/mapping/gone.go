@@ -121,7 +121,6 @@ func (p *Mapper) missed(r *source.Record) (ids []string) {
 		}
 		if id, noID := p.nameOf(s.id); noID == nil && spec.CheckIdentifier("", id) == nil {
 			ids = append(ids, id)
-			p.noteLost(s, r)
 		} else if p.err != nil && !expr.IsMissing(err) {
 			ids = append(ids, "")
 		}

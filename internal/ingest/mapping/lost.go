@@ -1,51 +1,194 @@
 package mapping
 
 import (
-	"cmp"
-	"fmt"
+	"slices"
 
+	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/text/jsonrecords"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
-// A rule that reads a previous value, or has for_every, would hold a skipped record against the next correct step. So the instance of
-// such a record is marked as lacking a step.
+// A record that is bad, or has an unknown value, would be held against the next correct step of its instance. So each step that the
+// record would have made becomes a mark: a request with Reading.Skipped, and with what is readable of the step.
 
-// noteLost notes that the present record has failed to become a step, if it names its instance.
-func (p *Mapper) noteLost(s *Step, r *source.Record) {
-	id, err := p.nameOf(s.id)
-	if err != nil {
-		return
-	}
-	var action string
-	if s.action != nil {
-		action, _ = p.nameOf(s.action) // without it, the step may have had any action
-	}
-	p.addLost(s.Spec, id, action, r)
+// A lostStep is a mark of the present record.
+type lostStep struct {
+	mark *spexv1.TransitionRequest
+	// entry is the number of its element of steps.
+	entry int
+	// undecided is set if the record does not tell whether the condition holds. values then has the values that would make it hold.
+	undecided bool
+	values    []string
 }
 
-func (p *Mapper) addLost(specName, id, action string, r *source.Record) {
-	d := p.declared[specName]
-	if d == nil || !d.follows {
-		return
+// TakeLost returns the marks for the last record, in the order of the mapping.
+func (p *Mapper) TakeLost() (marks []*spexv1.TransitionRequest) {
+	for _, l := range p.lost {
+		marks = append(marks, l.mark)
 	}
-	if r.Kind != source.Change || spec.CheckIdentifier("", id) != nil {
-		return
-	}
-	if !d.has("action", action) {
-		action = ""
-	}
-	// The request id is the same when the record is read again, so that the instance gets one mark.
-	at := fmt.Sprint("skipped ", cmp.Or(r.Position.Stream, r.Place.String()), " ", r.Position.Offset, " ", r.Position.Index)
-	p.lost = append(p.lost, &spexv1.MissingStep{Id: id, Action: action, RequestId: p.requestID(at)})
+	p.lost = nil
+	return marks
 }
 
-// TakeLost returns the steps that the last record stands for, if it was bad or had an unknown value, and rules need to know of them.
-func (p *Mapper) TakeLost(r *source.Record) (lost []*spexv1.MissingStep) {
-	if d := p.Outcome.Doubt; d != nil && d.Kind == UnknownValue {
-		p.addLost(d.Spec, d.Instance, "", r)
+// noteLost finds the marks for the present record. failed reports whether an element of steps has lost its steps by an error.
+func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool) {
+	if r.Kind == source.Snapshot { // an existing row is no step
+		return
 	}
-	lost, p.lost = p.lost, nil
-	return lost
+	failure := p.err
+	for i, s := range p.m.Steps {
+		if s.once || !p.reaches(s) {
+			continue
+		}
+		p.err = nil
+		p.eachJoined(s, find, func() {
+			p.noteLostStep(i, s, r, failed(s))
+			p.err = nil
+		})
+	}
+	p.err = failure
+}
+
+func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, failed bool) {
+	l := lostStep{entry: i}
+	var unknown *vocabulary
+	switch wanted := p.wants(s, r); {
+	case wanted && !failed:
+		return
+	case wanted:
+	case p.err != nil:
+		l.undecided = true
+	case len(s.vocabularies) == 0 || r.Kind != source.Change:
+		return
+	default:
+		could, by := p.couldHold(s, s.terms)
+		if !could || by == nil {
+			return
+		}
+		l.undecided, l.values, unknown = true, by.Values, by
+	}
+	l.mark = p.markOf(s, r, unknown)
+	if l.mark == nil || p.mergeLost(l) {
+		return
+	}
+	p.identifyMark(l.mark, i, s, r)
+	p.lost = append(p.lost, l)
+}
+
+// mergeLost reports whether an earlier mark stands for a step too. An unknown value may stand for any known value, but only for one.
+func (p *Mapper) mergeLost(l lostStep) bool {
+	for i := range p.lost {
+		other := &p.lost[i]
+		if other.mark.Id != l.mark.Id || other.mark.Spec != l.mark.Spec {
+			continue
+		}
+		holdTogether := slices.ContainsFunc(l.values, func(v string) bool { return slices.Contains(other.values, v) })
+		alternatives := l.undecided && other.undecided && !holdTogether
+		if !alternatives && other.entry != l.entry {
+			continue
+		}
+		other.values = slices.Concat(other.values, l.values)
+		if other.mark.Action != l.mark.Action {
+			other.mark.Action = ""
+		}
+		if other.mark.ToState != l.mark.ToState {
+			other.mark.ToState = ""
+		}
+		return true
+	}
+	return false
+}
+
+// markOf returns what is readable of a step, or nil if it names no instance or would be no step. unknown may be nil.
+func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.TransitionRequest {
+	mark := &spexv1.TransitionRequest{Spec: s.Spec, Id: p.readable(s.id, spec.CheckIdentifier, nil), SkipUnknown: true}
+	isStep := s.state != nil // a row after a gap stands for any step
+	switch r.Kind {
+	case source.Change:
+		mark.Action, mark.ToState = p.readable(s.action, spec.CheckAction, unknown), p.readable(s.state, spec.CheckState, unknown)
+		mark.Data = p.readableData(s)
+		begins := s.begins != nil && meets(s.begins.Expr, p.record)
+		mark.Adopt, mark.SkipUnknown = begins || p.m.Unknown == Adopt, !begins && p.m.Unknown == Skip
+		isStep = !begins || s.action != nil || p.declared[s.Spec].leavesInitialState(mark.ToState)
+	case source.Delete:
+		d := p.m.onDeleteOf(s, r)
+		mark.Action, mark.ToState = d.Action, d.State
+		same := func(l lostStep) bool {
+			return l.mark.Id == mark.Id && l.mark.Action == d.Action && l.mark.ToState == d.State
+		}
+		isStep = d.Action+d.State != "" && !slices.ContainsFunc(p.lost, same)
+	}
+	if mark.Id == "" || !isStep {
+		return nil
+	}
+	p.err = nil
+	p.date(mark, s, r)
+	doubtful := mark.EventTime == nil || mark.Reading.GetFallbackTime() != 0
+	if doubtful && r.Database != 0 {
+		mark.EventTime = timestampOf(r.Time)
+	}
+	mark.Reading = &typesv1.Reading{Skipped: true}
+	return mark
+}
+
+// leavesInitialState reports whether a state is known to be another than the initial state. d may be nil.
+func (d *declared) leavesInitialState(state string) bool {
+	return d.has("state", state) && state != d.GetInitialState()
+}
+
+// readable evaluates a name. It returns "" if the name is invalid, or depends on an unknown value. x and unknown may be nil.
+func (p *Mapper) readable(x *expression, valid func(field, v string) error, unknown *vocabulary) string {
+	isUnknown := func(path []string) bool { return slices.Equal(path, unknown.Subject.Paths()[0]) }
+	if x == nil || unknown != nil && slices.ContainsFunc(x.Paths(), isUnknown) {
+		return ""
+	}
+	name, err := p.nameOf(x)
+	if err != nil || valid("", name) != nil {
+		return ""
+	}
+	return name
+}
+
+// readableData returns the data of a step as it is written, from which Spex learns whether the step may have lowered a sum.
+func (p *Mapper) readableData(s *Step) map[string]string {
+	record, data := p.record, map[string]string{}
+	for _, x := range s.data {
+		text, err := x.Text(&record)
+		data[x.name] = text
+		if err != nil || spec.CheckData(data) != nil {
+			delete(data, x.name)
+		}
+	}
+	return data
+}
+
+// identifyMark is identify for a mark. If the number of the record is unreadable, its place in the source stands in.
+func (p *Mapper) identifyMark(mark *spexv1.TransitionRequest, i int, s *Step, r *source.Record) {
+	p.err = nil
+	mark.Position = p.positionOf(i, s, r)
+	if p.err != nil {
+		mark.Position = p.placeInSource(i, r)
+	}
+	event := p.eventOf(mark, s, r)
+	if event == "" {
+		return
+	}
+	afterMark := slices.ContainsFunc(p.lost, func(l lostStep) bool { return l.mark.Id == mark.Id })
+	mark.RequestId = p.requestOfStep(event, i, afterMark || p.hasStepOf(mark.Id))
+}
+
+// LostFacts returns a mark for each instance to which a row leads. The marks have neither a position nor a Once.
+func (p *Mapper) LostFacts(f *Fact, row jsonrecords.Value, find Lookup) (marks []*spexv1.TransitionRequest) {
+	p.record, p.err = expr.Record{JSON: `{"after":` + row + f.sourceField()}, nil
+	p.eachJoined(f.Step, find, func() {
+		mark := p.markOf(f.Step, &source.Record{Kind: source.Change}, nil)
+		p.err = nil
+		if mark != nil && !slices.ContainsFunc(marks, func(o *spexv1.TransitionRequest) bool { return Same(o, mark) }) {
+			marks = append(marks, mark)
+		}
+	})
+	return marks
 }

@@ -34,8 +34,8 @@ type Mapper struct {
 	steps      []*spexv1.TransitionRequest
 	err        error
 	lastMissed []string
-	// lost has the steps of a bad record that TakeLost returns.
-	lost []*spexv1.MissingStep
+	// lost has the marks for the last record.
+	lost []lostStep
 	// children has those of steps that OfChild is true for.
 	children []*spexv1.TransitionRequest
 	// stream is that of the last record, and source its name in a position.
@@ -80,7 +80,7 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 // record has no steps. But a step of a child table fails alone, and then there may be both steps and an error. The slice is valid
 // until the next call; the steps share memory with the record.
 func (p *Mapper) MapJoined(r *source.Record, find Lookup) ([]*spexv1.TransitionRequest, error) {
-	p.Outcome = Outcome{}
+	p.Outcome, p.lost = Outcome{}, nil
 	steps, err := p.stepsOf(r, find)
 	p.lastMissed = p.missed(r)
 	return steps, err
@@ -107,6 +107,7 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 	p.noteRecord(p.record.JSON)
 	p.origin, p.children = origin{}, nil
 	wanted := false
+	var failed []*Step
 	for i, s := range p.m.Steps {
 		if s.once || !p.reaches(s) || r.Kind == source.Delete && p.m.onDeleteOf(s, r).Skip {
 			continue
@@ -125,13 +126,18 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 			}
 		})
 		if p.err != nil && !(s.tied && s.role == child) {
+			p.steps = p.steps[:0]
+			p.noteLost(r, find, func(*Step) bool { return true })
 			return nil, p.err
 		} else if p.err != nil {
-			p.noteLost(s, r)
+			failed = append(failed, s)
 			failure, p.steps, p.err = cmp.Or(failure, p.err), p.steps[:first], nil
 		}
 	}
 	p.Outcome = Outcome{Ignored: !wanted, Doubt: p.unknownInRecord(r, find)}
+	if failure != nil || p.Outcome.Doubt != nil {
+		p.noteLost(r, find, func(s *Step) bool { return slices.Contains(failed, s) })
+	}
 	return p.steps, failure
 }
 
@@ -239,36 +245,67 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 
 // identify gives a step what makes it count once.
 func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *source.Record) {
-	if s.position != nil && r.Kind == source.Change {
-		text := p.required(s.position)
-		n, err := strconv.ParseUint(eventlog.PlainNumber(text), 10, 64)
-		if err != nil {
-			p.check(s.position, fmt.Errorf("%.40q is no whole number from 0 to 2^64-1", text))
-		}
-		step.Position = &typesv1.Position{Source: p.m.Name, Major: n, Minor: uint64(i)}
-	} else if at := r.Position; at.Stream != "" {
-		if at.Stream != p.stream {
-			p.stream, p.source = at.Stream, p.m.SourceOf(at.Stream)
-		}
-		step.Position = &typesv1.Position{Source: p.source, Major: at.Offset, Minor: at.Index<<8 | uint64(i), Global: true}
-	}
-	event := r.EventID
-	if s.eventID != nil && r.Kind == source.Change {
-		if event = p.required(s.eventID); event == "" {
-			p.check(s.eventID, errEmpty)
-		}
-	} else if p.skipsDuplicates() {
-		event = p.eventOfLine(step, r)
-	}
+	step.Position = p.positionOf(i, s, r)
+	event := p.eventOf(step, s, r)
 	if event == "" {
 		p.warnOfDuplicate(step, s, r)
 		return
 	}
-	// Request ids belong to an instance. Its first step of a record has the id that after names.
-	if slices.ContainsFunc(p.steps, func(other *spexv1.TransitionRequest) bool { return other.Id == step.Id }) {
+	step.RequestId = p.requestOfStep(event, i, p.hasStepOf(step.Id))
+}
+
+// positionOf returns the position of the step that the element i of steps makes, or nil.
+func (p *Mapper) positionOf(i int, s *Step, r *source.Record) *typesv1.Position {
+	if s.position == nil || r.Kind != source.Change {
+		return p.placeInSource(i, r)
+	}
+	text := p.required(s.position)
+	n, err := strconv.ParseUint(eventlog.PlainNumber(text), 10, 64)
+	if err != nil {
+		p.check(s.position, fmt.Errorf("%.40q is no whole number from 0 to 2^64-1", text))
+	}
+	return &typesv1.Position{Source: p.m.Name, Major: n, Minor: uint64(i)}
+}
+
+// placeInSource is positionOf for a record without a number of its own.
+func (p *Mapper) placeInSource(i int, r *source.Record) *typesv1.Position {
+	at := r.Position
+	if at.Stream == "" {
+		return nil
+	}
+	if at.Stream != p.stream {
+		p.stream, p.source = at.Stream, p.m.SourceOf(at.Stream)
+	}
+	return &typesv1.Position{Source: p.source, Major: at.Offset, Minor: at.Index<<8 | uint64(i), Global: true}
+}
+
+// eventOf returns the id of the event of a step, or "".
+func (p *Mapper) eventOf(step *spexv1.TransitionRequest, s *Step, r *source.Record) string {
+	switch {
+	case s.eventID != nil && r.Kind == source.Change:
+		event := p.required(s.eventID)
+		if event == "" {
+			p.check(s.eventID, errEmpty)
+		}
+		return event
+	case p.skipsDuplicates():
+		return p.eventOfLine(step, r)
+	}
+	return r.EventID
+}
+
+// hasStepOf reports whether the present record has a step for an instance.
+func (p *Mapper) hasStepOf(id string) bool {
+	return slices.ContainsFunc(p.steps, func(step *spexv1.TransitionRequest) bool { return step.Id == id })
+}
+
+// requestOfStep returns the request id for the element i of steps. Request ids belong to an instance. Its first step of a record has
+// the id that after names.
+func (p *Mapper) requestOfStep(event string, i int, further bool) string {
+	if further {
 		event += "\x00" + strconv.Itoa(i)
 	}
-	step.RequestId = p.requestID(event)
+	return p.requestID(event)
 }
 
 // requestID keeps the id of an event readable where it can.

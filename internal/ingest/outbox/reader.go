@@ -144,6 +144,8 @@ func (r *reader) put(ctx context.Context, page []row) error {
 		record := source.Record{Place: source.Place{Prefix: prefix, Number: w.n}, Err: w.malformed}
 		if w.malformed == nil {
 			record.Ready, record.JSON = &w.Ready, w.beginning
+		} else {
+			record.Marked = w.Step.GetId()
 		}
 		if !w.order.IsZero() {
 			record.Database, record.Time = r.database, w.order

@@ -115,7 +115,8 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, level uint32) (wave, 
 		mayFollow := knowsBehind && !c.closed && !pastAlone(c.step.Request)
 		if mayFollow && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
 			wave = append(wave, s)
-			if s.Behind = c.step; protocol.Alone(c.step.Request) {
+			s.Behind = c.step
+			if protocol.Alone(c.step.Request) || protocol.Skipped(c.step.Request) {
 				s.Behind = c.step.Behind
 			}
 			c.step = s

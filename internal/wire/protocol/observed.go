@@ -30,3 +30,6 @@ func MayBegin(r *spexv1.TransitionRequest) bool {
 func Standalone(r *spexv1.TransitionRequest) bool {
 	return r.GetBegins() || r.GetSnapshot() || r.GetResync() || r.GetForget()
 }
+
+// Skipped reports whether a request only marks its instance, for a record that could not be mapped.
+func Skipped(r *spexv1.TransitionRequest) bool { return r.GetReading().GetSkipped() }

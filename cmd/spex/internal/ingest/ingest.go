@@ -169,7 +169,7 @@ func runIngest(ctx context.Context, a *cli.App, args []string, o ingestOptions) 
 	}
 	options.Comparing = o.comparing
 	if o.dryRun {
-		options.Look = stepPrinter(a)
+		options.Look, options.DryRun = stepPrinter(a), true
 		if options.Specifications, err = readSpecs(a, m, o.specs); err != nil {
 			return err
 		}

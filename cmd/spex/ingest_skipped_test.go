@@ -1,0 +1,165 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+const lendingSpec = `name: book
+model: specification
+transitions: [[shelved, lend, lent], [lent, return, shelved], [lent, renew, lent], [shelved, discard, discarded]]
+`
+
+// lendingStep takes each book from its first record on.
+const lendingStep = `id: e.id, action: e.did, time: e.at, begins: true`
+
+// lending is a session with a log of books.
+type lending struct{ session }
+
+func newLending(t *testing.T, rules string) lending {
+	s := lending{presentSession(t)}
+	s.write("book.yaml", lendingSpec+rules)
+	s.says("spec apply book.yaml", 0)
+	s.maps(lendingStep)
+	return s
+}
+
+func (s lending) maps(step string) {
+	s.write("m.yaml", "name: m\nsource: {jsonl: {file: log}}\nsteps: [{spec: book, "+step+"}]\n")
+}
+
+// logs writes the lives of books, such as "a lend ~return ?lend", with an hour between two records. A record has its time in a wrong
+// field after "~", and its action after "?".
+func (s lending) logs(lives ...string) {
+	var log strings.Builder
+	for _, life := range lives {
+		words := strings.Fields(life)
+		for hour, word := range words[1:] {
+			action, time := "did", "at"
+			if strings.Contains(word, "~") {
+				time = "when"
+			}
+			if strings.Contains(word, "?") {
+				action = "what"
+			}
+			fmt.Fprintf(&log, `{"id": %q, "n": %d, %q: %q, %q: "2015-06-01T%02d:00:00Z"}`+"\n", words[0], hour+1, action, strings.TrimLeft(word, "~?"), time, hour)
+		}
+	}
+	s.write("log", log.String())
+}
+
+// has checks how many steps a book lacks, and whether it is accused.
+func (s lending) has(id string, marks int, accused bool) {
+	s.Helper()
+	s.says("instance list -o json --where 'conformance == \"forbidden\" || timed_out || overdue'", 0)
+	if got := strings.Contains(s.sh.stdout.String(), `"`+id+`"`); got != accused {
+		s.Errorf("%s: accused is %v", id, got)
+	}
+	s.says("instance get -o json "+id, 0)
+	var book struct {
+		Missing []struct{ Reason string } `json:"missing_steps"`
+	}
+	if err := json.Unmarshal([]byte(s.sh.stdout.String()), &book); err != nil {
+		s.Fatal(err)
+	}
+	if len(book.Missing) != marks || marks > 0 && book.Missing[0].Reason != "skipped" {
+		s.Errorf("%s has the marks %v, want %d", id, book.Missing, marks)
+	}
+}
+
+// mendedStep reads every record of lending.logs.
+const mendedStep = `id: e.id, action: 'has(e.did) ? e.did : e.what', time: 'has(e.at) ? e.at : e.when', begins: true`
+
+func TestASkippedRecordMarksItsInstanceOnceAndInItsPlace(t *testing.T) {
+	books := []struct {
+		life    string
+		marks   int
+		accused bool
+	}{
+		{"untimed lend ~return discard", 1, false},
+		{"unnamed lend ?return discard", 1, false},
+		{"first ~lend return", 1, false},
+		{"last lend ~renew ~renew", 2, false},
+		{"other-action lend ~renew discard", 1, true},
+		{"fault-before lend lend ~return", 1, true},
+		{"fault-after lend ~?renew return lend discard", 1, true},
+	}
+	for name, more := range map[string]string{"places": "", "numbers": ", position: e.n", "events": ", event_id: e.n"} {
+		t.Run(name, func(t *testing.T) {
+			s := newLending(t, "")
+			s.maps(lendingStep + more)
+			var lives []string
+			for _, b := range books {
+				lives = append(lives, b.life)
+			}
+			s.logs(lives...)
+			for _, command := range []string{"ingest m.yaml", "ingest m.yaml", "ingest m.yaml --read-again"} {
+				s.says(command, 0, "8 bad")
+				for _, b := range books {
+					s.has(strings.Fields(b.life)[0], b.marks, b.accused)
+				}
+			}
+			s.says("deviations", 0, "possible deviation", "!cannot tell which instances")
+
+			s.maps(mendedStep + more)
+			s.says("ingest m.yaml", 0)
+			s.has("last", 0, false)
+			if name == "numbers" { // a number that was passed over still takes its place
+				s.has("untimed", 0, false)
+			} else {
+				s.has("untimed", 1, false)
+			}
+			s.says("ingest m.yaml --read-again", 0)
+			for _, b := range books {
+				s.has(strings.Fields(b.life)[0], 0, b.accused)
+			}
+			s.says("deviations --fail-on-unchecked", 0, "!possible deviation", "!skipped")
+		})
+	}
+}
+
+func TestAMappingThatReadNothingLeavesNoMarks(t *testing.T) {
+	s := newLending(t, "")
+	s.logs("a ~lend ~return ~return")
+	s.says("ingest m.yaml", 0, "3 bad")
+	s.maps(mendedStep)
+	s.says("ingest m.yaml", 0)
+	s.has("a", 0, true)
+}
+
+func TestASkippedRecordWithoutATimeMeetsOnlyTheDeadlinesAroundIt(t *testing.T) {
+	s := newLending(t, "rules: [{name: back, action: lend, expect: return, within: 90m}]")
+	s.logs("met lend ~return", "too-late lend renew renew ~return", "next-loan lend ~return lend")
+	s.says("ingest m.yaml --fail-on-deviation", 1)
+	s.has("met", 1, false)
+	s.has("too-late", 1, true)
+	s.has("next-loan", 1, true)
+}
+
+func TestARecordWithoutAnInstanceIsNamedAndExcusesNobody(t *testing.T) {
+	s := newLending(t, "")
+	s.write("log", `{"id": "a", "did": "lend", "at": 1433116800}
+{"did": "return", "at": 1433116900}
+{"id": "a", "did": "discard", "at": 1433117000}
+{"id": "b", "did": "lend"}
+`)
+	s.says("ingest m.yaml", 0, "2 bad")
+	s.says("deviations --fail-on-deviation", 1, `the source "m" skipped records. Spex cannot tell which instances`)
+	s.says("deviations -o json", 0, `"nearby_losses"`)
+}
+
+func TestADryRunWarnsOfRulesThatNeedBegins(t *testing.T) {
+	s := newLending(t, `rules:
+  - {name: worn, action: lend, require: count.lend < 50}
+  - {name: once, action: discard, require: count.discard == 0}`)
+	s.logs("a lend")
+	const dryRun = "ingest m.yaml --dry-run --spec book.yaml"
+	s.says(dryRun, 0, "!has begins")
+	s.maps("id: e.id, action: e.did, data: {n: e.n}")
+	s.says(dryRun, 0, "no step of book has begins", "the rule worn", "!the rule once", "begins: true")
+	s.says("ingest m.yaml --dry-run", 0, "no step of book has begins", "--spec")
+	s.write("book.yaml", "name: book\ntransitions: [[new, lend, lent], [lent, renew, lent]]\nrules: [{name: few, action: renew, require: count.renew < 3}]")
+	s.says(dryRun, 0, "!has begins")
+}
