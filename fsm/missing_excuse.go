@@ -81,7 +81,11 @@ func (x excuser) since(seq uint64) int64 {
 // firstAfter returns the lowest sequence number among the steps that may follow a missing one, or else the next number.
 func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 	h := &x.in.history
-	for seq := max(h.first, 2); h.has(seq); seq++ {
+	first := max(h.first, 2)
+	if m.EventTime == 0 && m.Version == nil { // only the order of arrival tells
+		first = max(first, m.Seq+1)
+	}
+	for seq := first; h.has(seq); seq++ {
 		if len(lack.Steps{m}.Before(h.at(seq).when(seq, x.p.rules.tolerance))) > 0 {
 			return seq
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -89,7 +90,7 @@ func skippedHash(c *statev1.Step) uint64 {
 	case o.GetOnce() != nil:
 		name = fmt.Sprint("row ", o.Once.Key, " ", o.Once.Ends)
 	case at != nil && (madeUp || name == ""):
-		name = fmt.Sprint("record ", at.Source, " ", at.Major, " ", at.Minor)
+		return requests.HashOf(requests.Step, at.Source, strconv.FormatUint(at.Major, 36), strconv.FormatUint(at.Minor, 36))
 	}
 	return requests.HashOf(requests.Step, "", name)
 }
@@ -114,8 +115,8 @@ func findSkipped(all lack.Steps, c *statev1.Step) int {
 }
 
 func sameRecord(a, b *typesv1.Position) bool {
-	sameSource := a != nil && b != nil && a.Source == b.Source
-	return sameSource && a.Major == b.Major && a.Minor|entryBits == b.Minor|entryBits
+	sameMajor := a != nil && b != nil && a.Major == b.Major
+	return sameMajor && a.Minor|entryBits == b.Minor|entryBits && a.Source == b.Source
 }
 
 // liesBefore reports whether the record of a mark comes before a position of its source. Without positions, the arrival tells.

@@ -125,9 +125,9 @@ func (all Steps) By(at int64) Steps {
 
 // Where returns the marks for which a condition holds.
 func (all Steps) Where(holds func(*statev1.MissingStep) bool) (some Steps) {
-	for _, m := range all {
+	for i, m := range all {
 		if holds(m) {
-			some = append(some, m)
+			some = append(slices.Grow(some, len(all)-i), m)
 		}
 	}
 	return some
