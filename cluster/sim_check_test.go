@@ -37,6 +37,8 @@ type checks struct {
 	timed map[fsm.Key]bool
 	// drops has the request ids of the steps that were dropped when they arrived.
 	drops map[string]bool
+	// causes has the request ids that steps have named.
+	causes map[string]bool
 	// logTime is the time of the newest entry.
 	logTime map[uint32]int64
 	verdict map[string]typesv1.Verdict
@@ -82,7 +84,7 @@ func newChecks(w *world) *checks {
 	return &checks{
 		w: w, shards: map[uint32]*fsm.Shard{}, catalog: fsm.NewCatalog(), steps: map[fsm.StepRef]*checkedStep{}, requests: map[string]*checkedStep{},
 		runs: map[runKey]*checkedRun{}, versions: map[fsm.Key][]checkedVersion{}, logTime: map[uint32]int64{}, holds: map[string]*checkedHold{}, byEvent: map[int64]string{}, verdict: map[string]typesv1.Verdict{},
-		drops: map[string]bool{}, timed: map[fsm.Key]bool{},
+		drops: map[string]bool{}, causes: map[string]bool{}, timed: map[fsm.Key]bool{},
 	}
 }
 

@@ -50,6 +50,7 @@ func (c *clients) follow(wr *write, req *spexv1.TransitionRequest) {
 		}
 	}
 	req.After = []string{wr.cause}
+	c.w.check.causes[wr.cause] = true
 	if c.w.rng.IntN(4) == 0 {
 		wr.cause, req.After[0] = "", spec.Initialisation
 	}
@@ -81,8 +82,8 @@ func (c *checks) freed(shard uint32, index uint64, refs []fsm.StepRef) {
 	}
 }
 
-// dropped checks a step that arrived too late: a learned model gives it no place. The step must have an event time, must belong
-// before a step that is stored, and must leave its instance as it was (I1, I2, I3).
+// dropped checks a step that arrived too late: a learned model gives it no place. The step must have an event time or be named
+// as a cause, must belong before a step that is stored, and must leave its instance as it was (I1, I2, I3).
 func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
 	c.w.counts["dropped"]++
 	run := c.runs[runKey{v.Ref.Key, v.Ref.Incarnation}]
@@ -91,7 +92,7 @@ func (c *checks) dropped(request string, cmd *statev1.Step, v *fsm.StepResult) {
 		c.w.fail("the request %s was applied, and is dropped later (I2)", request)
 	case run == nil || run.ended:
 		c.w.fail("the request %s is dropped, and its instance does not live (I1)", request)
-	case cmd.GetEventTime() == 0 || run.last.ref.Seq == 1:
+	case cmd.GetEventTime() == 0 && !c.causes[request], run.last.ref.Seq == 1:
 		c.w.fail("the request %s is dropped, and cannot be late (I1)", request)
 	case v.Ref != run.last.ref || v.State != run.last.to:
 		c.w.fail("the dropped request %s leaves %v in %q, which was %v in %q (I3)", request, v.Ref, v.State, run.last.ref, run.last.to)

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"slices"
+	"strconv"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/requests"
@@ -20,6 +23,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 	}
 	s.erased.Number = c.GetNumber()
 	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.now}
+	var groups []uint64
 	for _, in := range c.GetInstances() {
 		key := Key{e.namespace, in.GetId()}
 		rec := s.record(key)
@@ -32,12 +36,18 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		}
 		if rec != nil {
 			begins.Hashes = append(begins.Hashes, rec.beginHashes()...)
+			if s.level >= feature.AllHoles {
+				groups = append(groups, groupHash(key))
+			}
 			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)
 		} else if s.checkOwned(key) == nil {
 			s.marks.keepErased(key, nil, s.now, s.level)
 		}
 		s.setHeld(key, nil)
+	}
+	if len(groups) > 0 {
+		begins.Hashes = slices.Concat(begins.Hashes, groups, []uint64{hasGroups})
 	}
 	s.erasedBegins.add(begins)
 	for _, w := range s.awaiting.Items() {
@@ -103,6 +113,18 @@ type erasedBegins struct {
 
 func beginHash(key Key, requestID string) uint64 {
 	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
+}
+
+// From feature.AllHoles on, a batch also has the groupHash of each erased identifier, and the hash hasGroups.
+const hasGroups = 1
+
+func groupHash(key Key) uint64 {
+	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
+}
+
+// mayCover reports whether an identifier may have been erased within the request window.
+func (b *erasedBegins) mayCover(key Key) bool {
+	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // beginHashes returns the hashes of the remembered requests that began an instance with the identifier.

@@ -12,7 +12,7 @@ type history struct {
 	// first is the sequence number of the first kept step; the next step gets first + len().
 	first uint64
 	steps chunks.List[step]
-	// ownedFrom is 0 except in a replay, which changes the steps from this sequence number on in place.
+	// ownedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
 	ownedFrom uint64
 }
 

@@ -131,6 +131,10 @@ func (j *stepJudge) addStep(st *step, again uint64) (seq uint64) {
 // applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
 func (j *stepJudge) applyRules(st *step, req *request) (impossible bool) {
 	in, set := j.in, j.p.ruleSet
+	if in.history.ownedFrom == 0 && req.again == 0 { // no reader has the new step yet, so its findings need no copy of the history
+		in.history.ownedFrom = in.seq
+		defer func() { in.history.ownedFrom = 0 }()
+	}
 	concernsAll := set.Len() > 0 && (j.hidesActions(st) || j.p.rollout.covers(in, st))
 	if concernsAll || set.Concerns(in.rules, st.t.Action, st.t.To) {
 		impossible = j.checkRules(j.p, j.rec.key, in, req)

@@ -38,7 +38,7 @@ func (l *life) enter(g *group, cmds []*statev1.Command, results []fsm.Result) {
 		}
 	}
 	news := g.memory.Reports(g.watched, fsm.ReportFilter{}, math.MaxInt32).Reports
-	if g.memory.LastReport() != g.watched+uint64(len(news)) {
+	if g.memory.LastReport() != g.watched+uint64(len(news)) && cmds[0].GetRecover() == nil { // a recovery skips ids
 		l.books.findings = nil
 	}
 	g.watched = g.memory.LastReport()

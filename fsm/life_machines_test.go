@@ -166,6 +166,15 @@ func (l *life) failOver() {
 	l.accepted(l.toShard(g, fsm.LeadCommand(g.leader().LedTerm()+1))[0])
 }
 
+// recoverShard is the recovery of a shard that has lost no entry.
+func (l *life) recoverShard() {
+	g := l.someShard()
+	cmd := &statev1.Command{Kind: &statev1.Command_Recover{Recover: &statev1.Recover{Id: l.now.UnixNano()}}}
+	for more := l.level() >= feature.Recovery; more; more = g.memory.CheckLoaded() != nil {
+		l.accepted(l.toShard(g, cmd)[0])
+	}
+}
+
 // divide logs a split, and makes the replicas of the child.
 func (l *life) divide(parent *group, split *statev1.Split) {
 	split = proto.CloneOf(split)

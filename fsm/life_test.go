@@ -122,6 +122,7 @@ var activities = []activity{
 	{"failover", 10, (*life).failOver},
 	{"grow", 2, (*life).grow},
 	{"restore", 2, (*life).restore},
+	{"recover", 1, (*life).recoverShard},
 	{"audit", 8, (*life).audit},
 }
 

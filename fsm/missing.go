@@ -181,6 +181,9 @@ func (m marker) bound(p *specState, in *instance) {
 
 // timesOfFindings returns when the kept steps have happened against which something is held, sorted.
 func (p *specState) timesOfFindings(in *instance) (times []int64) {
+	if in.involved == nil {
+		return nil
+	}
 	for seq := in.history.first; in.history.has(seq); seq++ {
 		st := in.history.at(seq)
 		if p.forbids(st) || st.timedOut || slices.ContainsFunc(st.findings.List(), isStanding) {
@@ -195,8 +198,7 @@ func (p *specState) timesOfFindings(in *instance) (times []int64) {
 func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arrived int64) {
 	if rec == nil {
 		crowded := m.records.len()-m.live >= m.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
-		mayBeErased := len(m.erasedBegins.batches) > 0
-		if crowded || mayBeErased {
+		if crowded || m.erasedBegins.mayCover(KeyOf(c.GetKey())) {
 			return
 		}
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
@@ -305,7 +307,13 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 
 // hasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
 func (p *specState) hasNegativeAmounts(in *instance) bool {
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	first := max(in.history.first, in.seq+1-min(in.seq, MaxReplayed))
+	for _, m := range in.missing {
+		if m.Steps > 0 && m.Seq > in.migrated { // the mark has the answer for the steps before it
+			first = max(first, m.Seq+1)
+		}
+	}
+	for seq := first; in.history.has(seq); seq++ {
 		if st := in.history.at(seq); p.ruleSet.Lowers(st.t.Action, st.data) {
 			return true
 		}

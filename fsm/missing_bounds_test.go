@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // verdicts returns the accusations, and then each possible deviation as "name?reason".
@@ -156,6 +157,19 @@ func TestAnUncheckedRuleNamesItsCauseAndCure(t *testing.T) {
 		st, _ := v.Step(v.Seq)
 		if got := st.Findings.List()[0].Explanation; !strings.Contains(got, lack.Why(reason)+". To check the rule, "+lack.Cure(reason)) {
 			t.Errorf("%s: %s", script, got)
+		}
+	}
+}
+
+func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
+	r := playPayroll(t, hired)
+	r.apply(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{
+		Number: 1, Namespace: rentalKey.Namespace, Instances: []*statev1.ErasedInstance{{Id: rentalKey.ID}},
+	}}})
+	for key, want := range map[Key]bool{rentalKey: false, {"default", "b"}: true} {
+		r.apply(stepCommand(key, "hire", "", &statev1.Step{}))
+		if marked := r.shard.records.peek(key) != nil; marked != want {
+			t.Errorf("%s has a mark: %v", key.ID, marked)
 		}
 	}
 }

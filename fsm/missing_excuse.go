@@ -65,9 +65,13 @@ func (s *judge) mayBeExcused(p *specState, in *instance, st *step) bool {
 func (x excuser) before(seq uint64, st *step) lack.Steps {
 	h, at := &x.in.history, st.when(seq, 0).Time
 	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
-		return m.EventTime == 0 && st.is(arrivedLate) && h.has(m.Seq) && at < h.at(m.Seq).happened()
+		return m.EventTime == 0 && h.has(m.Seq) && at < h.at(m.Seq).happened()
 	}
-	return slices.DeleteFunc(x.in.missing.Before(st.when(seq, x.p.rules.tolerance)), passed)
+	missing := x.in.missing.Before(st.when(seq, x.p.rules.tolerance))
+	if !st.is(arrivedLate) {
+		return missing
+	}
+	return missing.Where(func(m *statev1.MissingStep) bool { return !passed(m) })
 }
 
 // since returns the time from which a missing step may follow a step. Any step may follow the beginning.

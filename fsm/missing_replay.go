@@ -28,11 +28,11 @@ func (o *orderSearch) losesAFinding() bool {
 	return false
 }
 
-// followHistory gives the replay of the instance as it is the broken rules of the history. Those were counted, so a revision counts the
-// difference from them.
+// followHistory gives the replay of the instance as it is the broken rules of the history, and no deadline that the history has
+// excused. A revision then counts the difference from what was counted.
 func (o *orderSearch) followHistory() {
 	was := o.rec.live
-	o.old.findings = slices.DeleteFunc(o.old.findings, func(f noted) bool { return f.Kind == rules.Broken })
+	o.old.findings = slices.DeleteFunc(o.old.findings, func(f noted) bool { return f.Kind == rules.Broken || was.hasExcused(f.fault) })
 	for seq := range was.stepsAfter(o.base) {
 		for _, f := range was.history.at(seq).findings.List() {
 			if f.Kind == rules.Broken && isStanding(f) && !f.ExistingRows {
@@ -40,6 +40,19 @@ func (o *orderSearch) followHistory() {
 			}
 		}
 	}
+}
+
+// hasExcused reports whether the history has an excuse in place of a missed deadline.
+func (in *instance) hasExcused(missed fault) bool {
+	if !missed.isOfDeadline() || !in.history.has(missed.seq) {
+		return false
+	}
+	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
+		return false
+	}
+	missed.kind = rules.Unchecked
+	excuse := in.storedFinding(missed)
+	return excuse != nil && standsForFinding(excuse)
 }
 
 // excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still

@@ -17,7 +17,7 @@ import (
 func TestWhatAMissingStepExplains(t *testing.T) {
 	const excused, marked = "(lacks) (excused)", "(lacks)"
 	returns, forget := strings.Repeat("; return>paid t=20s", 12), strings.Repeat("; charge n=1 t=30s", 30)
-	playRentals(t, feature.MissingSteps, []rentalCase{
+	cases := []rentalCase{
 		{"the next step", "rental", "begin; pay t=10s missing=refused; close t=20s", excused, "close"},
 		{"a step that came first", "rental", "begin; close t=20s; pay t=10s missing=dropped", excused, "close"},
 		{"not a step before it", "rental", "begin; close t=10s; pay t=20s missing=dropped", "close (lacks)", ""},
@@ -94,7 +94,16 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		{"not a finding from before", "rental", "begin; lend t=10s; wait; restore; charge n=1 t=5s; wait", "back lend (lacks)", ""},
 		{"not a finished instance", "errand", "begin; pay; close; restore", "", ""},
 		{"not a planned move", "rental", "begin; move; close", "close", ""},
-	})
+	}
+	playRentals(t, feature.MissingSteps, cases)
+	for _, tt := range cases {
+		r := newRental(t, tt.file, FeatureLevel)
+		r.play(tt.script)
+		accused := func(outcome string) string { return strings.TrimSpace(strings.Split(outcome, "(")[0]) }
+		if got := r.outcome(); accused(got) != accused(tt.want) {
+			t.Errorf("%s, at the newest level: got %q, want the accusations of %q", tt.name, got, tt.want)
+		}
+	}
 }
 
 func TestMarksAreBounded(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/lack"
@@ -200,6 +201,29 @@ func (x excuser) deviating(p *specState) (list []model.Transition) {
 	}
 	for _, d := range p.deviations.Items() {
 		list = append(list, d.t)
+	}
+	if x.entry.level >= feature.AllHoles { // after a split, another shard may have the deviation
+		list = append(list, p.misplacedSteps()...)
+	}
+	return list
+}
+
+// maxMisplaced bounds the result of misplacedSteps.
+const maxMisplaced = 4096
+
+// misplacedSteps returns the transitions that the actions of a specification have in its states, also where they are forbidden.
+func (p *specState) misplacedSteps() (list []model.Transition) {
+	all, seen := p.definition.GetTransitions(), map[string]bool{}
+	for _, way := range all {
+		for _, state := range []string{way.From, way.To} {
+			if seen[state] || len(list)+2*len(all) > maxMisplaced {
+				continue
+			}
+			seen[state] = true
+			for _, t := range all {
+				list = append(list, model.Transition{From: state, Action: t.Action, To: t.To}, model.Transition{From: state, Action: t.Action, To: state})
+			}
+		}
 	}
 	return list
 }

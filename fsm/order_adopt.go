@@ -39,9 +39,7 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	a.compareTimeouts(v.base.LastSeq)
 	a.reportRun()
 	if s.level >= feature.Possible {
-		if firstAfter(v.base) <= a.was.migrated {
-			a.keepEarlierNames()
-		}
+		a.keepEarlierNames()
 		a.keepUnnamed()
 	}
 	s.countPossible(a.key, a.now, a.was.unproved(), a.now.unproved())

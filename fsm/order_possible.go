@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -51,9 +49,7 @@ func (o *orderSearch) excusedOnlyIn(r *replay) (list []avoided) {
 	for _, d := range possible.List(r.rec.live.possible.GetDeviations()).Of(ledger.LacksStep) {
 		for _, seq := range d.Seqs {
 			if o.draft.history.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
-				name := proto.CloneOf(d)
-				name.Seqs = []uint64{seq}
-				list = append(list, avoided{name: name, passing: seq})
+				list = append(list, avoided{name: possible.OnlyAt(d, seq), passing: seq})
 			}
 		}
 	}
@@ -111,11 +107,12 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 // keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
 // step, as during a rollout.
 func (a *adopter) keepEarlierNames() {
-	for _, d := range a.was.unproved().Named() {
-		earlier := proto.CloneOf(d)
-		earlier.Seqs = slices.DeleteFunc(earlier.Seqs, func(seq uint64) bool { return seq > a.was.migrated || !a.isLoosened(d, seq) })
-		if len(earlier.Seqs) > 0 {
-			a.now.editPossible().Deviations = possible.List(a.now.possible.GetDeviations()).With(earlier)
+	for _, d := range a.was.possible.GetDeviations() {
+		for _, seq := range d.Seqs {
+			now := possible.List(a.now.possible.GetDeviations())
+			if seq <= a.was.migrated && !now.At(seq).Has(d) && a.isLoosened(d, seq) {
+				a.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			}
 		}
 	}
 }

@@ -19,15 +19,21 @@ type comparison struct {
 	got answer
 	// hidden has the faults that Spex may see in place of those of the plain reading, after a hole.
 	hidden reference.Faults
-	plain  reference.Faults
-	want   reference.Verdict
-	seen   coverage
+	// whole has the faults of the plain reading with the true steps in its holes.
+	plain, whole reference.Faults
+	want         reference.Verdict
+	seen         coverage
 	// wrong has the disagreements.
 	wrong []string
 }
 
 func compare(t testing.TB, l *life, seen coverage) *comparison {
 	c := &comparison{t: t, plain: l.Faults(), want: l.Verdict(), seen: seen}
+	steps := l.Plain()
+	for i := range steps {
+		steps[i].Hole = false
+	}
+	c.whole = reference.Read(l.Start, steps...)
 	c.hearing = hear(t, l)
 	c.got = c.answer()
 	c.hidden = c.hiddenByHoles()
@@ -90,7 +96,7 @@ func (c *comparison) checkAccusations() {
 		case c.want.Provable.Has(f):
 		case !c.plain.Has(f) && !c.hidden.Has(f) && !c.mayBeBlamedInstead(f):
 			c.fail("%v is accused, but is no fault of the plain reading", f)
-		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.Allows(others):
+		case !c.plain.Has(f) && c.Allows(c.got.accused.Without(f)), c.plain.Has(f) && c.isAvoided(f, others):
 			c.fail("%v is accused, but a history avoids it", f)
 		}
 	}
@@ -104,26 +110,21 @@ func (c *comparison) checkProvable() {
 	if c.countHoles() == 0 && !gaveUp && !c.Allows(c.got.accused) {
 		c.fail("each history has a fault that is no deviation")
 	}
-	steps := c.Plain()
-	for i := range steps {
-		steps[i].Hole = false
-	}
-	whole := reference.Read(c.Start, steps...)
 	for _, f := range c.want.Provable {
 		place := c.placeOf(f)
-		if place != withoutHole && !whole.Has(f) {
+		if place != withoutHole && !c.whole.Has(f) {
 			place = ofHole
 		}
 		c.seen["provable "+place]++
 		if place == afterHole { //DEBUG
-			fmt.Println("SHARE", c.name, c.specification.Name, f.Kind, map[bool]string{true: "-", false: f.Name}[f.Kind == "forbidden"], c.got.accused.Has(f), whole.Has(f)) //DEBUG
+			fmt.Println("SHARE", c.name, c.specification.Name, f.Kind, map[bool]string{true: "-", false: f.Name}[f.Kind == "forbidden"], c.got.accused.Has(f), c.whole.Has(f)) //DEBUG
 		} //DEBUG
 		switch {
 		case c.got.accused.Has(f):
 			c.seen["found "+place]++
 		case place == withoutHole, searchesMuch && !gaveUp:
 			c.fail("%v is provable, but is no deviation", f)
-		case !c.isNamed(f) && (whole.Has(f) || !slices.ContainsFunc(c.plain, c.isNamed)): // else it only follows from a hole
+		case !c.isNamed(f) && (c.whole.Has(f) || !slices.ContainsFunc(c.plain, c.isNamed)): // else it only follows from a hole
 			c.fail("%v is provable, but is neither a deviation nor a possible one", f)
 		}
 	}
@@ -195,7 +196,7 @@ func (c *comparison) checkNames() {
 		if c.placeOf(first) == withoutHole {
 			fitting = doubt[:1]
 		}
-		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) {
+		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) && !c.followsANamedHole(first) {
 			c.fail("%v is excused, but has no name", first)
 		}
 	}

@@ -123,10 +123,17 @@ func (all Steps) By(at int64) Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.From <= at })
 }
 
-// Where returns the marks for which a condition holds.
+// Where returns the marks for which a condition holds. It copies them only if they do not lie side by side.
 func (all Steps) Where(holds func(*statev1.MissingStep) bool) (some Steps) {
+	first := 0
 	for i, m := range all {
-		if holds(m) {
+		switch {
+		case !holds(m):
+		case len(some) == 0:
+			first, some = i, all[i:i+1:i+1]
+		case first+len(some) == i:
+			some = all[first : i+1 : i+1]
+		default:
 			some = append(slices.Grow(some, len(all)-i), m)
 		}
 	}

@@ -21,7 +21,11 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 	var best pair
 	for k := range all {
 		for i := range k {
-			p := pair{i, k, harmOfMerging(all[i], all[k], times), max(all[i].From-all[k].Until, all[k].From-all[i].Until)}
+			apart := max(all[i].From-all[k].Until, all[k].From-all[i].Until)
+			if k > 1 && best.harm == 0 && apart >= best.apart {
+				continue
+			}
+			p := pair{i, k, harmOfMerging(all[i], all[k], times), apart}
 			if k == 1 || cmp.Or(cmp.Compare(p.harm, best.harm), cmp.Compare(p.apart, best.apart)) < 0 {
 				best = p
 			}

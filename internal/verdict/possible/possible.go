@@ -59,6 +59,11 @@ func OfFinding(f *typesv1.Finding) *Deviation {
 	return &Deviation{Kind: f.GetKind(), Rule: f.GetRule(), Seqs: []uint64{f.GetSeq()}}
 }
 
+// OnlyAt returns a possible deviation with one of its steps.
+func OnlyAt(d *Deviation, seq uint64) *Deviation {
+	return &Deviation{Kind: d.Kind, Transition: d.Transition, Rule: d.Rule, Reason: d.Reason, Seqs: []uint64{seq}}
+}
+
 // Unnamed returns what stands for the doubt that a level below feature.Possible has counted without a name.
 func Unnamed(doubt ledger.Outcome) *Deviation { return &Deviation{Reason: doubt.String()} }
 

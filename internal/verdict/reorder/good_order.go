@@ -124,3 +124,24 @@ func (g *graph) followPlain(until int) bool {
 	}
 	return true
 }
+
+// withPlainEnd returns a whole order whose last steps keep the plain order, if they have left it only to put off a fault. Further steps
+// would otherwise be judged in a state that nothing speaks for. order may be nil.
+func (g *graph) withPlainEnd(order path) path {
+	for length := g.Steps - 2; order != nil && length >= max(g.Steps-glance, 0); length-- {
+		end := order[length:]
+		isInStep := slices.Min(end.steps()) == length
+		if !isInStep || slices.IsSorted(end.steps()) {
+			continue
+		}
+		if !slices.Contains(g.faultsOf(end), true) {
+			break
+		}
+		g.moveTo(order[:length])
+		if g.followPlain(g.Steps) && slices.Equal(g.faultsOf(g.path), g.faultsOf(order)) {
+			return slices.Clone(g.path)
+		}
+		break
+	}
+	return order
+}

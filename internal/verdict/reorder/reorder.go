@@ -101,6 +101,7 @@ func Run(p Problem, j Judge) Result {
 			}
 		}
 	}
+	best = g.withPlainEnd(best)
 	res := Result{Verdicts: verdicts, Work: g.work}
 	for i, has := range left {
 		if !has {

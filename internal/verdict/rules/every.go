@@ -98,8 +98,7 @@ func (c *check) holdsFor(r *rule, m memory) value {
 
 // keys has the entries of the totals and of the recall that belong to one rule, by their keys.
 type keys struct {
-	// check only reads, and what it finds is dropped.
-	check
+	*check
 	rule           *rule
 	totals, recall map[string]entry
 	lost           *cause
@@ -119,7 +118,7 @@ func (c *check) keysOf(r *rule, prefix string) keys {
 		return found
 	}
 	recall := c.state.GetRecall().GetEntries()
-	return keys{check: check{Step: c.Step, set: c.set, state: c.state}, rule: r, totals: collect(c.state.Totals), recall: collect(recall), lost: lostOf(recall, r)}
+	return keys{check: c, rule: r, totals: collect(c.state.Totals), recall: collect(recall), lost: lostOf(recall, r)}
 }
 
 func (k keys) sorted() []string {

@@ -17,7 +17,7 @@ import (
 
 // Explain returns a copy of a finding about an instance with its explanation. s may be nil, or lack the rule.
 func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
-	f = proto.CloneOf(f)
+	f = copyOf(f)
 	r, form := &rule{}, typesv1.DataType_DATA_TYPE_UNSPECIFIED
 	if s != nil && s.Index(f.Rule) >= 0 {
 		r, form = s.rules[s.Index(f.Rule)], s.types[f.Field]
@@ -80,6 +80,16 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation += fmt.Sprintf(" The step had waited in vain for %s: if that only comes late, nothing may be wrong.", strings.Join(f.MissingCauses, ", "))
 	}
 	return f
+}
+
+// copyOf is proto.CloneOf, which takes several times as long. After a hole, each step may have a finding.
+func copyOf(f *typesv1.Finding) *typesv1.Finding {
+	c := &typesv1.Finding{}
+	raw, err := f.MarshalVT()
+	if err != nil || c.UnmarshalVT(raw) != nil {
+		return proto.CloneOf(f)
+	}
+	return c
 }
 
 // countedFrom says from when a deadline counts whose step nobody has seen.

@@ -151,6 +151,7 @@ func (r *rule) operand(i int) *typesv1.Instruction {
 
 // knownOf is known for a whole memory. why is nil if the memory is exact.
 func (s sight) knownOf(m memory) (all []interval, why *cause) {
+	all = make([]interval, 0, len(m.values))
 	for i, v := range m.values {
 		one, doubt := s.known(s.operand(i), seen{v, m.dates.of(i), m.since})
 		all, why = append(all, one), cmp.Or(why, doubt)
@@ -190,7 +191,7 @@ func (c *check) decide(r *rule, m memory) value {
 	if holds, decided := r.holdsOver(c.Step, known); decided && !elsewhere {
 		return truth(holds)
 	}
-	if plain == truth(false) && why.text != marks.Rows {
+	if plain == truth(false) && m.key != lostKey && why.text != marks.Rows {
 		c.suspicions = append(c.suspicions, Suspicion{r.Name, why.text})
 	}
 	return value{unknown: why}
@@ -210,7 +211,7 @@ func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
 func (why *cause) isForWantOfStep() bool { return why.reason == noStep || why.reason == noPrevious }
 
 // requireDespiteHoles is trigger for a rule with require, in an instance with holes.
-func (c *check) requireDespiteHoles(r *rule, m memory) *cause {
+func (c *check) requireDespiteHoles(r *rule, key string, m memory) *cause {
 	selected := r.selects(c.Step, m.values)
 	if selected.unknown != nil && !selected.unknown.isForWantOfStep() {
 		return selected.unknown
@@ -219,7 +220,7 @@ func (c *check) requireDespiteHoles(r *rule, m memory) *cause {
 	if selected != truth(true) {
 		return v.unknown
 	}
-	return c.conclude(r, m.key, c.withoutUnseen(r, m, true), v)
+	return c.conclude(r, key, c.withoutUnseen(r, m, true), v)
 }
 
 // withoutUnseen returns a memory in which those values are unknown that lack steps without a mark. Lower bounds stay if atLeast is set.

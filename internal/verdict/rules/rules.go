@@ -377,7 +377,7 @@ func (c *check) apply(u use) *cause {
 // trigger checks a step with an action of a rule, or opens its deadline. It returns why it cannot, or nil.
 func (c *check) trigger(r *rule, key string, m memory) *cause {
 	if c.Holes != nil && len(r.Expect) == 0 {
-		return c.requireDespiteHoles(r, m)
+		return c.requireDespiteHoles(r, key, m)
 	}
 	m = c.withoutUnseen(r, m, false)
 	switch selected := r.selects(c.Step, m.values); {

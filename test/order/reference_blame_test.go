@@ -7,14 +7,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// This file has all that the test demands less than the definition does.
-
-// What still waits for a change of Spex:
-//   - Rules see again after a hole, once newer steps have told what they read. Meanwhile the floor after a hole is low.
-//   - A mark excuses no more than its one step could. See hiddenByHoles and mayBeBlamedInstead.
-//   - A 33rd mark withdraws no proved finding. With over 32 holes, the floor is lower, and only names must add up.
-//   - Skipped records, adoptions, restores with a loss, and recoveries set marks. Each hole is a dropped step.
-//   - Rollouts end cleanly. No rollout ends.
+// Beside a hole, it is not unique which of several faults is to blame. This file has the choices that Spex may make. None lets it accuse
+// an instance that a history clears.
 
 // hiddenByHoles returns the faults of the readings in which only the first holes have their true steps, and of the order that Spex shows.
 // Once a hole has excused a step, Spex reads on from the state that allows the step. It returns nothing if Spex has excused nothing.
@@ -49,4 +43,26 @@ func (c *comparison) hiddenNear(f reference.Fault) reference.Faults {
 		return (c.step(o.Step).Time - c.step(f.Step).Time).Abs() > spec.DefaultClockTolerance
 	}
 	return slices.DeleteFunc(slices.Clone(c.hidden), isFar)
+}
+
+// isAvoided reports whether a history has only other faults than an accused one. Spex does not reorder steps at the price of a broken
+// rule that it has left possible among them.
+func (c *comparison) isAvoided(f reference.Fault, others reference.Faults) bool {
+	const near = 3
+	isThePrice := func(o reference.Fault) bool {
+		leftPossible := o.Kind == reference.Broken && c.countHoles() > 0 && !c.got.accused.Has(o)
+		return leftPossible && max(o.Step-f.Step, f.Step-o.Step) <= near
+	}
+	inOrder := c.Life
+	inOrder.Steps = c.Plain()
+	for i := range inOrder.Steps {
+		inOrder.Steps[i].Process = ""
+	}
+	return inOrder.Allows(others) || c.Allows(slices.DeleteFunc(slices.Clone(others), isThePrice))
+}
+
+// followsANamedHole reports whether a correct step is forbidden only in the wrong state after a hole, for which an earlier step has the name.
+func (c *comparison) followsANamedHole(f reference.Fault) bool {
+	isOfHole := func(o reference.Fault) bool { return o.Kind == reference.Forbidden && !c.whole.Has(o) }
+	return isOfHole(f) && slices.ContainsFunc(c.plain, func(o reference.Fault) bool { return o.Step < f.Step && isOfHole(o) && c.isNamed(o) })
 }
