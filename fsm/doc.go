@@ -126,11 +126,14 @@
 // steps since the backup. The judge follows the instance through all states to which these steps may have led (package lack).
 //
 //   - A step that only such a state allows has the verdict OK and an unchecked finding. As after a gap, no model learns it, and its run
-//     may be anywhere. The totals of a missing action are unknown, and a deadline that it may have met is dropped when it falls due.
+//     may be anywhere. A deadline that a missing step may have met is dropped when it falls due.
+//   - Package rules alone says what a rule still knows, after marks and after gaps (rules/known.go). Gaps are no marks, since a gap
+//     shows the state after it, and existing rows can fill it.
 //   - A mark is no step of the history. It takes no sequence number, and it can end.
 //   - A new mark, and the end of one, has the steps after it replayed. Where no replay reaches, as with a learned model, the findings
 //     are withdrawn in place. That cannot be undone, so the mark then stays although its step comes.
-//   - A refused step of an unknown instance leaves no record, or wrong identifiers would fill the memory.
+//   - The marks of an identifier without an instance are kept like a tombstone. They may fill only half of the room for tombstones.
+//   - A merged mark withdraws nothing by itself: no replay is taken in which it would (missing_replay.go).
 //
 // # Possible deviations
 //

@@ -147,10 +147,10 @@ func TestMergedMarksKeepTheirNumber(t *testing.T) {
 
 func TestAnUncheckedRuleNamesItsCauseAndCure(t *testing.T) {
 	for script, reason := range map[string]string{
-		adopted:                              lack.Adoption,
-		adopted + "; upgrade":                lack.Adoption,
-		hired + "; pay":                      lack.NoKey,
-		hired + "; pay; upgrade":             lack.NoKey,
+		adopted:                  lack.Adoption,
+		adopted + "; upgrade":    lack.Adoption,
+		hired + "; pay":          lack.NoKey,
+		hired + "; pay; upgrade": lack.NoKey,
 		hired + "; ->senior mode=resync spec=rental": lack.Gap,
 	} {
 		v, _ := playPayroll(t, script+"; pay n=1").shard.Instance(rentalKey)
