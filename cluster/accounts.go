@@ -41,6 +41,9 @@ func (n *Node) ConfirmMissing(ctx context.Context, marks []*statev1.RefuseStep) 
 }
 
 func (n *Node) storeMark(ctx context.Context, mark *statev1.RefuseStep) error {
+	if n.catalog.machine.Cluster().FeatureLevel < feature.OneStep { // each mark stands for any number of steps there
+		mark = &statev1.RefuseStep{Step: mark.Step, Reason: mark.Reason, Missing: mark.Missing}
+	}
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_MissingStep{MissingStep: mark}}
 	_, err := n.router.OnInstance(ctx, fsm.KeyOf(mark.GetStep().GetKey()), false, req)
 	return err

@@ -60,6 +60,8 @@ type checkedStep struct {
 	judged  bool
 	verdict typesv1.Verdict
 	fired   bool
+	// excused is set if only a missing step allows the step. No model learns it then.
+	excused bool
 }
 
 type runKey struct {
@@ -209,6 +211,7 @@ func (c *checks) step(shard uint32, index uint64, request string, v *fsm.StepRes
 		ref: v.Ref, shard: shard, index: index, from: v.From, action: v.Action, to: v.State, request: request,
 		logged: c.logTime[shard], at: c.now, novel: v.Verdict == typesv1.Verdict_VERDICT_PENDING, verdict: v.Verdict,
 	}
+	s.excused = len(v.Findings.List()) > 0 && v.Findings.List()[0].GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 	c.w.counts["steps"]++
 	if s.novel {
 		c.w.counts["novel"]++
@@ -265,6 +268,10 @@ func (c *checks) judged(shard uint32, index uint64, v *fsm.VerdictResult) {
 		c.w.fail("%v gets a second verdict (I7)", v.Ref)
 	}
 	s.judged, s.verdict = true, v.Judgement.GetVerdict()
+	if in, live := c.shard(shard).Instance(v.Ref.Key); live && in.LacksStep && v.Judgement.GetSpecVersion() == 0 {
+		s.excused = true // a mark has come while the step waited
+		return
+	}
 	if want := c.recompute(shard, s, v.Judgement); want != s.verdict {
 		c.w.fail("%v at %d is judged %s, and %s by a computation of its own (I6, I7)", v.Ref, index, s.verdict, want)
 	}

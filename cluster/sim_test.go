@@ -96,7 +96,7 @@ func (w *world) atRest() {
 		switch {
 		case s.novel && !s.judged:
 			w.fail("%v never got a verdict (I7)", s.ref)
-		case s.verdict == typesv1.Verdict_VERDICT_OK && !known[t]:
+		case s.verdict == typesv1.Verdict_VERDICT_OK && !known[t] && !s.excused:
 			w.fail("%v was acknowledged as known or learned, and the model does not have %v (I6)", s.ref, t)
 		}
 	}

@@ -36,7 +36,7 @@ func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
 	}
 	m.markIfErased(step.GetKey())
 	if !m.hasCome(step) {
-		m.mark(step, strings.Clone(c.GetMissing()), m.now)
+		m.markLoss(loss{step, strings.Clone(c.GetMissing()), m.now, c.GetSeveral()})
 	}
 	return Result{}
 }
@@ -75,12 +75,27 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.mark(c, lack.Refused, m.now)
+		m.markLoss(loss{c, lack.Refused, m.now, another})
 	}
 }
 
-// mark notes that a step is missing, if its sender may write the instance.
+// A loss is the news that a step is missing, for a reason of package lack.
+type loss struct {
+	step    *statev1.Step
+	reason  string
+	arrived int64
+	// several is set if further steps may be missing that nothing tells from this one.
+	several bool
+}
+
+// mark is markLoss for one step.
 func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
+	m.markLoss(loss{step: c, reason: reason, arrived: arrived})
+}
+
+// markLoss notes that a step is missing, if its sender may write the instance.
+func (m marker) markLoss(l loss) {
+	c := l.step
 	mode := c.GetObservation().GetMode()
 	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
 	if !m.active() || fromLog(c) || noStep {
@@ -89,7 +104,7 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 	rec := m.record(KeyOf(c.GetKey()))
 	in := rec.instance()
 	if in == nil {
-		m.markIdentifier(rec, c, reason, arrived)
+		m.markIdentifier(rec, l)
 		return
 	}
 	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.incarnation
@@ -97,12 +112,12 @@ func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
 		return
 	}
 	p := m.spec(in.spec)
-	missing := p.missingStep(in, c, reason, arrived, m.closeness(p, in))
+	missing := p.missingStep(in, c, l.reason, l.arrived, m.closeness(p, in))
 	if m.level >= feature.OneStep && missing.EventTime != 0 {
 		missing.Until = min(missing.Until, in.overBy(missing, p.rules.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
 	rec.describeSkipped(missing, c)
-	if marks, isNew := m.withStep(in.missing, missing, c.GetRequestId()); isNew {
+	if marks, isNew := m.withStep(in.missing, missing, l, p.ruleSet.Counts(c.GetAction())); isNew {
 		m.excuseBy(rec, p, marks)
 	}
 }
@@ -129,17 +144,25 @@ func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
 	return maxTime
 }
 
-// withStep returns some marks with that of one more step as the last, unless they have the step. id is that of its request.
-func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, id string) (_ lack.Steps, isNew bool) {
+// withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
+func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss, counted bool) (_ lack.Steps, isNew bool) {
 	i := marks.Find(missing)
 	if m.level < feature.OneStep {
 		return marks.With(missing), i < 0
 	}
-	missing.Steps = 1
-	if i < 0 {
-		return marks.With(missing), !awaitsCause(marks, id)
+	if !l.several {
+		missing.Steps = 1
 	}
-	return marks.Counting(i, missing), lack.OnlySameTime(marks[i], missing) // a retry under a new id, or another step
+	switch {
+	case i < 0:
+		return marks.With(missing), !awaitsCause(marks, l.step.GetRequestId())
+	case !lack.OnlySameTime(marks[i], missing):
+		reusesID := l.several && l.reason == lack.Refused
+		return marks.Counting(i, missing), reusesID
+	case counted: // the postings of a transaction share a time, and each needs its own mark
+		return marks.With(missing), true
+	}
+	return marks.Counting(i, missing), true // a retry under a new id, or another step
 }
 
 // excuseBy gives an instance other marks, and withdraws what the last of them could explain.
@@ -147,7 +170,7 @@ func (m marker) excuseBy(rec *record, p *specState, marks lack.Steps) {
 	in, missing := rec.live, marks[len(marks)-1]
 	draft := *in
 	draft.missing = marks
-	if m.level < feature.OneStep {
+	if m.level < feature.OneStep { // later levels merge only after the withdrawals
 		draft.missing = marks.BoundedAsReleased()
 	}
 	x := excuser{&m.judge, p, rec.key, in}
@@ -195,7 +218,8 @@ func (p *specState) timesOfFindings(in *instance) (times []int64) {
 }
 
 // markIdentifier keeps a mark for an instance that has yet to begin. rec may be nil.
-func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arrived int64) {
+func (m marker) markIdentifier(rec *record, l loss) {
+	c := l.step
 	if rec == nil {
 		crowded := m.records.len()-m.live >= m.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
 		if crowded || m.erasedBegins.mayCover(KeyOf(c.GetKey())) {
@@ -203,7 +227,7 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 		}
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
-	missing := newMissingStep(c, reason, arrived)
+	missing := newMissingStep(c, l.reason, l.arrived)
 	rec.describeSkipped(missing, c)
 	full := len(rec.unborn) == lack.MaxSteps && m.level < feature.OneStep
 	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
@@ -211,7 +235,7 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 		return
 	}
 	if m.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
-		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), arrived)
+		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), l.arrived)
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
 	for _, name := range scopeOf(c) {
@@ -222,7 +246,7 @@ func (m marker) markIdentifier(rec *record, c *statev1.Step, reason string, arri
 	if len(missing.Specs) < len(scopeOf(c)) {
 		return
 	}
-	if marks, isNew := m.withStep(rec.unborn, missing, c.GetRequestId()); isNew {
+	if marks, isNew := m.withStep(rec.unborn, missing, l, false); isNew {
 		rec.unborn, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.now
 		m.put(rec)
 	}

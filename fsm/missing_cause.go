@@ -34,7 +34,7 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
 		}
 		mark := &statev1.MissingStep{
-			Reason: lack.Cause, Request: requestOfCause(id), From: in.quietSince(earliest), Until: until, EventTime: until,
+			Reason: lack.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), Until: until, EventTime: until,
 			Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
 		}
 		if st.cmd.GetEventTime() == 0 || !m.moves(p, in) { // the held step goes to the end
@@ -55,17 +55,17 @@ func (in *instance) quietSince(at int64) int64 {
 	return at
 }
 
-// requestOfCause returns MissingStep.Request for a step whose action is unknown.
-func requestOfCause(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
+// unnamedRequest returns MissingStep.Request for a step whose action is unknown.
+func unnamedRequest(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
 
 // hasMarkOf reports whether a mark is for the request with an id.
 func hasMarkOf(marks lack.Steps, id string) bool {
 	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool {
-		return m.Request == requestOfCause(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
+		return m.Request == unnamedRequest(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
 	})
 }
 
 // awaitsCause reports whether markCauses has marked the request with an id.
 func awaitsCause(marks lack.Steps, id string) bool {
-	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool { return m.Reason == lack.Cause && m.Request == requestOfCause(id) })
+	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool { return m.Reason == lack.Cause && m.Request == unnamedRequest(id) })
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -33,7 +32,7 @@ func (w *stepWay) markOf(req *request) *ownMark {
 	}
 	i := in.missing.Find(like)
 	if i < 0 && in.missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
-		like = &statev1.MissingStep{Request: requests.HashOf(requests.Step, "", c.GetRequestId())}
+		like = &statev1.MissingStep{Request: unnamedRequest(c.GetRequestId())}
 		i = in.missing.Find(like)
 	}
 	if i < 0 {

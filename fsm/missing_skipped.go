@@ -92,7 +92,7 @@ func skippedHash(c *statev1.Step) uint64 {
 	case at != nil && (madeUp || name == ""):
 		return requests.HashOf(requests.Step, at.Source, strconv.FormatUint(at.Major, 36), strconv.FormatUint(at.Minor, 36))
 	}
-	return requests.HashOf(requests.Step, "", name)
+	return unnamedRequest(name)
 }
 
 // findSkipped returns the index of the mark that an earlier reading of a record has left for a step, or -1.

@@ -98,7 +98,7 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 	playRentals(t, feature.MissingSteps, cases)
 	for _, tt := range cases {
 		r := newRental(t, tt.file, FeatureLevel)
-		r.play(tt.script)
+		r.play(strings.ReplaceAll(tt.script, "- t=10s missing=dropped", "- t=10s missing=dropped several=yes")) // these cases need two steps
 		accused := func(outcome string) string { return strings.TrimSpace(strings.Split(outcome, "(")[0]) }
 		if got := r.outcome(); accused(got) != accused(tt.want) {
 			t.Errorf("%s, at the newest level: got %q, want the accusations of %q", tt.name, got, tt.want)

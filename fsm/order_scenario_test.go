@@ -49,7 +49,7 @@ func timedLine(a args, m *Shard) *statev1.Command {
 		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.value("by")}, a.value("pid"), "", nil))
 	}
 	if why := a.value("missing"); why != "" {
-		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why}}}
+		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.value("several") != ""}}}
 	}
 	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
 		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}

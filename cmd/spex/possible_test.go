@@ -166,3 +166,14 @@ func TestTheTableOfReasonsHasEveryKindOfTheServer(t *testing.T) {
 		d.says("instance list --prefix "+kind, 0, labels[kind], "!Z ok "+labels[kind])
 	}
 }
+
+// The Go client names equal calls once, however many it has dropped.
+func TestADroppedStepOfTheGoClientMayBeSeveral(t *testing.T) {
+	d := newPlanDesk(t, "rules: [{name: billed, action: close, require: count.bill == 3}]")
+	d.begin("a")
+	if err := d.c.MarkMissing(t.Context(), []*spexv1.MissingStep{{Id: "a", Action: "bill"}}); err != nil {
+		t.Fatal(err)
+	}
+	d.step("a", "close")
+	d.says("deviations --fail-on-deviation", 0, "1 possible deviation")
+}

@@ -35,15 +35,15 @@ type sight struct {
 	n, previous int
 	// never is set if has(last.n) is known to be false.
 	never bool
-	// counts has count.A for each counted action.
-	counts []int
+	// counts has count.A for each counted action as it was seen, and most what it may be with the unseen steps.
+	counts, most []int
 }
 
 var recallForms = []recallForm{
 	{"previous", "", "data.n <= last.n * 3", func(s sight) int { return atMost(s.n, times(s.previous, 3)) }},
 	{"every previous", "for_every", "last.n <= 0.9", func(s sight) int { return atMost(s.previous, 9) }},
 	{"choice per key", "per", "data.n <= (has(last.n) ? last.n : 0.3)", func(s sight) int { return atMost(s.n, s.previousOr(3)) }},
-	{"every count", "for_every", "count.%s * 2 <= count.%s", func(s sight) int { return atMost(times(s.counts[0], 2), s.counts[1]) }},
+	{"every count", "for_every", "count.%s * 2 <= count.%s", func(s sight) int { return atMostBetween(2*s.counts[0], 2*s.most[0], s.counts[1], s.most[1]) }},
 	{"choice", "", "math.abs((has(last.n) ? last.n : 0.2) - 0.3) <= 0.1", func(s sight) int { return atMost(distance(s.previousOr(2), 3), 1) }},
 	{"previous per key", "per", "last.n * data.n <= 0.09", func(s sight) int { return atMost(times(s.previous, s.n), 9) }},
 	{"every choice", "for_every", "(count.%s > 0 ? last.n : 0) <= 0.2", func(s sight) int { return atMost(s.previousIfCounted(), 2) }},
@@ -83,8 +83,11 @@ func (s sight) previousOr(first int) int {
 }
 
 func (s sight) previousIfCounted() int {
-	if s.counts[0] == absent || s.counts[0] == 0 {
-		return s.counts[0]
+	switch {
+	case s.most[0] == 0:
+		return 0
+	case s.counts[0] == 0:
+		return absent
 	}
 	return s.previous
 }
@@ -143,21 +146,25 @@ func (c naiveRecall) see(s naiveSpec, h happening, earlier []told, key string) (
 		}
 	}
 	for _, action := range c.counted {
-		seen.counts = append(seen.counts, c.count(s, earlier, action, key))
+		count, more := c.count(s, earlier, action, key)
+		seen.counts, seen.most = append(seen.counts, count), append(seen.most, count+more)
 	}
 	return seen, unsure
 }
 
-func (c naiveRecall) count(s naiveSpec, earlier []told, action, key string) (count int) {
+// count returns the steps that were seen, and how many more there may be.
+func (c naiveRecall) count(s naiveSpec, earlier []told, action, key string) (count, more int) {
 	for _, e := range earlier {
 		switch {
-		case e.unseen && s.mayComeBetween(e.old, e.state, action), e.key == "" && slices.Contains(c.counted, e.action):
-			return absent
+		case e.unseen && !s.leads(e.old, e.state):
+			count, more = 0, many
+		case e.unseen && s.mayComeBetween(e.old, e.state, action), e.key == "" && e.action == action:
+			more = many
 		case e.action == action && e.key == key:
 			count++
 		}
 	}
-	return count
+	return count, more
 }
 
 func (c naiveRecall) resultFor(s naiveSpec, h happening, earlier []told, key string, v *verdict) int {

@@ -251,10 +251,6 @@ func (s naiveSpec) judge(records []record, end int, adoptedIn string) (verdicts 
 				v.findings = append(v.findings, finding{h.wrong, "", h.hour})
 			}
 		}
-		unseen, _ := s.actionsAround(steps[0].state) // there are no unseen actions if the case begins
-		if !v.adopted {
-			unseen = nil
-		}
 		switch {
 		case v.adopted:
 			steps[0].unseenFrom = firstState
@@ -275,7 +271,7 @@ func (s naiveSpec) judge(records []record, end int, adoptedIn string) (verdicts 
 			if slices.ContainsFunc(guessed, c.counts) || overlap(guessed, c.actions) {
 				v.doubtful = append(v.doubtful, c.name)
 			}
-			c.judge(s, steps, !slices.ContainsFunc(unseen, c.counts), &v)
+			c.judge(s, steps, &v)
 		}
 		for _, c := range s.recalls {
 			if overlap(guessed, c.actions) || overlap(guessed, c.counted) {
@@ -404,7 +400,7 @@ func (c naiveCondition) counts(action string) bool {
 	return action != "" && (action == c.unlessFirst || slices.ContainsFunc(slices.Concat(c.left, c.right), func(t operand) bool { return t.action == action }))
 }
 
-func (c naiveCondition) judge(s naiveSpec, steps []happening, seenAll bool, v *verdict) {
+func (c naiveCondition) judge(s naiveSpec, steps []happening, v *verdict) {
 	for i, h := range steps {
 		applies := slices.Contains(c.actions, h.action) && (c.exempt == "" || h.state != c.exempt)
 		if c.perKey && h.key == "" && (applies || c.counts(h.action)) { // every action that a rule mentions needs the key
@@ -414,40 +410,68 @@ func (c naiveCondition) judge(s naiveSpec, steps []happening, seenAll bool, v *v
 		if !applies {
 			continue
 		}
-		earlier, whole := map[string][]happening{}, seenAll
-		for _, e := range steps[:i] {
-			if c.perKey && e.key == "" && c.counts(e.action) {
-				whole = false
-			}
-			if !c.perKey || e.key == h.key {
-				earlier[e.action] = append(earlier[e.action], e)
+		past := func(action string) seenSteps { return c.seenBefore(s, steps[:i], h.key, action) }
+		result := atMostBetween(total(c.left, h, past, 0), total(c.left, h, past, many), total(c.right, h, past, 0), total(c.right, h, past, many))
+		if first := past(c.unlessFirst); c.unlessFirst != "" && first.steps == nil {
+			result = min(result, unknown)
+			if !first.lacks {
+				result = holds
 			}
 		}
-		known := func(action string) bool {
-			hides := func(e happening) bool { return e.wrong == "missed" && s.mayComeBetween(e.unseenFrom, e.state, action) }
-			return whole && !slices.ContainsFunc(steps[:i], hides)
-		}
-		left, right := total(c.left, h, earlier, known), total(c.right, h, earlier, known)
-		switch {
-		case c.unlessFirst != "" && known(c.unlessFirst) && earlier[c.unlessFirst] == nil:
-		case left == absent || right == absent, left > right && c.unlessFirst != "" && !known(c.unlessFirst):
+		switch result {
+		case unknown:
 			v.unchecked = append(v.unchecked, c.name)
-		case left > right:
+		case fails:
 			v.findings = append(v.findings, finding{"rule_broken", c.name, h.hour})
 		}
 	}
 }
 
-// total adds terms at a step, or returns absent. known reports whether earlier has all earlier steps with an action.
-func total(terms []operand, h happening, earlier map[string][]happening, known func(action string) bool) (sum int) {
+// many is more steps than any rule asks for.
+const many = 1000
+
+// seenSteps has the earlier steps with one action and key. lacks is set if others may be unseen, and stale if one of those may be the last.
+type seenSteps struct {
+	steps        []happening
+	lacks, stale bool
+}
+
+// seenBefore follows "Unseen steps" in docs/reference/rules.md.
+func (c naiveCondition) seenBefore(s naiveSpec, earlier []happening, key, action string) (seen seenSteps) {
+	for _, e := range earlier {
+		switch {
+		case e.unseenFrom != "" && !s.leads(e.unseenFrom, e.state):
+			seen = seenSteps{lacks: true, stale: true}
+		case e.unseenFrom != "" && s.mayComeBetween(e.unseenFrom, e.state, action), e.action == action && c.perKey && e.key == "":
+			seen.lacks, seen.stale = true, true
+		case e.action == action && (!c.perKey || e.key == key):
+			seen.steps, seen.stale = append(seen.steps, e), false
+		}
+	}
+	return seen
+}
+
+// atMostBetween is atMost for two values that lie between bounds.
+func atMostBetween(aLow, aHigh, bLow, bHigh int) int {
+	if result := atMost(aLow, bHigh); result == atMost(aHigh, bLow) {
+		return result
+	}
+	return unknown
+}
+
+// total adds terms at a step, or returns absent. A count that lacks steps gets some more.
+func total(terms []operand, h happening, past func(action string) seenSteps, more int) (sum int) {
 	for _, t := range terms {
 		var values []int
-		switch steps := earlier[t.action]; {
+		seen := past(t.action)
+		switch steps := seen.steps; {
 		case t.kind == "number" || t.kind == "hours":
 			values = []int{t.constant}
 		case t.kind == "data":
 			values = []int{h.n}
-		case !known(t.action):
+		case t.kind == "count" && seen.lacks:
+			values = []int{10 * (len(steps) + more)}
+		case seen.stale, t.kind == "sum" && seen.lacks:
 			return absent
 		case t.kind == "count":
 			values = []int{10 * len(steps)}

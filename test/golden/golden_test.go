@@ -59,6 +59,12 @@ var changing = map[string]bool{"read": true, "reads": true, "acknowledged_shards
 // wrongAdvice is what v0.6.0 said of close steps. A lower tolerance decides none of them.
 const wrongAdvice = " Also check your clocks, and lower clock_tolerance if they agree."
 
+// A line whose cause goes on said endsByItself until v0.6.0.
+const (
+	endsByItself = "This line ends when its instances finish in a later step or are gone, or when the rule changes."
+	goesOn       = "This keeps happening, so the line does not end with its instances."
+)
+
 // lost lists where an answer lacks or changes something that the earlier one had. New fields are fine.
 func lost(path string, before, now any) (list []string) {
 	switch before := before.(type) {
@@ -78,7 +84,11 @@ func lost(path string, before, now any) (list []string) {
 			list = append(list, lost(fmt.Sprintf("%s[%d]", path, i), before[i], now[i])...)
 		}
 	case string:
-		if corrected := strings.TrimSuffix(before, wrongAdvice); now != corrected {
+		corrected := strings.TrimSuffix(before, wrongAdvice)
+		if path == "GET /v1/namespaces/bank/deviations.blind_spots[1].remedy" {
+			corrected = strings.Replace(corrected, endsByItself, goesOn, 1)
+		}
+		if now != corrected {
 			list = append(list, fmt.Sprintf("%s is %v, not %v", path, now, corrected))
 		}
 	default:

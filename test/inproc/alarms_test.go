@@ -182,7 +182,9 @@ rules: [{name: refunded-once, action: refund, require: count.refund == 0}]
 			step(d.t, d.Client, id, "refund", "back", client.WithAdopt("rental"), client.WithFromState("back"))
 		}
 		time.Sleep(15 * time.Second)
-		d.lists("rule_never_ran open, rule_unchecked fixed")
+		if line := d.lists("rule_unchecked open"); strings.Contains(line.Text+line.Remedy, "prune_timeout") {
+			d.t.Errorf("the line is %v", line)
+		}
 	})
 }
 

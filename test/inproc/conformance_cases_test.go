@@ -177,7 +177,7 @@ func keepsUnfinished(w workshop, unfinished, finished string) {
 }
 
 var waitingCases = []workshopCase{
-	{"one step that never comes makes one deviation", func(w workshop) {
+	{"one step that never comes makes one possible deviation", func(w workshop) {
 		w.specify(repairEdges)
 		w.init("", "a", "ok")
 		backwards := []string{"collect", "mend", "agree", "inspect"}
@@ -187,8 +187,8 @@ var waitingCases = []workshopCase{
 		}
 		w.wait(holdTime - 2500*time.Millisecond) // only the first hold ends
 		w.want("history", w.history("a")[1:], "[2 agree agreed 3 mend mended 4 collect collected]")
-		w.want("missing causes", w.steps("a")[1].GetJudgement().GetMissingCauses(), "[inspect]")
-		w.lists("agree agreed: forbidden 1+0")
+		w.want("the reason", w.steps("a")[1].GetPossibleDeviations()[0].GetReason(), "cause")
+		w.lists()
 	}},
 	{"a held step that needs a state stays with its instance", func(w workshop) {
 		w.specify(repairEdges + "; agreed -mend-> scrapped")

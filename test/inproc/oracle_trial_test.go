@@ -23,12 +23,14 @@ type trial struct {
 	current  *rulebook
 	runs     []*oracleRun
 	requests int
+	// holed has the runs with a cause that never came. The oracle knows no missing steps; the reference in test/order does.
+	holed map[*oracleRun]bool
 	// occurred counts the kinds of events of all trials.
 	occurred map[string]int
 }
 
 func newTrial(t testing.TB, f *fixture, seed int, occurred map[string]int) *trial {
-	tr := &trial{ledger: newLedger(t, f, fmt.Sprint("seed", seed)), dice: newDice(seed), occurred: occurred}
+	tr := &trial{ledger: newLedger(t, f, fmt.Sprint("seed", seed)), dice: newDice(seed), occurred: occurred, holed: map[*oracleRun]bool{}}
 	tr.apply(tr.rulebook([]int{1, 2, 1, 3, 1, 2}[seed%6]))
 	return tr
 }
@@ -75,7 +77,7 @@ func (tr *trial) review(last bool) {
 		tr.current.seen = map[move]bool{}
 		for _, o := range tr.runs {
 			for _, s := range o.steps {
-				if o.rules != tr.current || s.rule == "not enabled after its cause" {
+				if o.rules != tr.current || tr.holed[o] || s.rule == "not enabled after its cause" {
 					tr.current.perhapsSeen = append(tr.current.perhapsSeen, s.action)
 				} else if s.conformance != "forbidden" {
 					tr.current.seen[s.move] = true
@@ -95,7 +97,10 @@ func (tr *trial) review(last bool) {
 func (tr *trial) play() {
 	if len(tr.runs) > 0 {
 		o := anyOf(tr.dice, tr.runs)
-		if tr.walk(o); o.rules != tr.current {
+		if !tr.holed[o] {
+			tr.walk(o)
+		}
+		if o.rules != tr.current && !tr.holed[o] {
 			tr.occurred["instance of another version"]++
 		}
 	}
@@ -164,6 +169,7 @@ func (tr *trial) awaitHolds() {
 			continue
 		}
 		tr.occurred["cause never came"]++
+		tr.holed[o] = true
 		o.endHolds()
 		Eventually(tr, "the holds of "+o.id+" to end", func() bool {
 			got, err := tr.m.Get(tr.Context(), o.id)
@@ -188,6 +194,11 @@ func (tr *trial) compare() {
 	tr.read()
 	for _, o := range tr.runs {
 		steps, faults := tr.histories[o.id], 0
+		excused := slices.IndexFunc(steps, func(st *client.Step) bool { return len(st.GetPossibleDeviations()) > 0 })
+		if tr.holed[o] && excused >= 0 {
+			tr.compareUntilExcused(o, steps[:excused])
+			continue
+		}
 		for i, want := range o.steps[:min(len(steps), len(o.steps))] {
 			tr.compareStep(o, steps[i], want)
 			tr.occurred[want.rule]++
@@ -207,6 +218,16 @@ func (tr *trial) compare() {
 		if len(steps) != len(o.steps) || !slices.Equal(tr.lost[o.id], o.lost) {
 			tr.failf("%s has %d steps and lost %q, want %d and %q\n%s", o.id, len(steps), tr.lost[o.id], len(o.steps), o.lost, o)
 		}
+	}
+}
+
+// compareUntilExcused compares the steps before the first one that a missing cause has excused. That one must need an excuse.
+func (tr *trial) compareUntilExcused(o *oracleRun, steps []*client.Step) {
+	for i, st := range steps {
+		tr.compareStep(o, st, o.steps[i])
+	}
+	if o.steps[len(steps)].conformance == "ok" {
+		tr.failf("%s: step %d is correct, and has a possible deviation\n%s", o.id, len(steps)+1, o)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
@@ -40,6 +42,8 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 	if len(counts) > maxDroppedRuns {
 		return api.OverLimit("dropped", fmt.Sprintf("has %d counts, the limit is %d", len(counts), maxDroppedRuns), "send several batches")
 	}
+	// The Go client names equal calls once, since they may be retries. It never comes through the HTTP front.
+	mayBeGoClient := len(counts) > 0 && len(metadata.ValueFromIncomingContext(ctx, callctx.AddressHeader)) == 0
 	var marks []*statev1.RefuseStep
 	for _, dropped := range counts {
 		if len(marks)+len(dropped.Steps) > spec.MaxBatch {
@@ -61,7 +65,11 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 			return err
 		}
 		for _, step := range dropped.Steps {
-			marks = append(marks, accounts.MarkOfDropped(dropped.Namespace, step, caller.Limits(method).In(dropped.Namespace)))
+			mark := accounts.MarkOfDropped(dropped.Namespace, step, caller.Limits(method).In(dropped.Namespace))
+			if mark != nil {
+				mark.Several = mayBeGoClient
+			}
+			marks = append(marks, mark)
 		}
 	}
 	// Marks without a count come from a caller that forgets their steps after the response, as a relay does. With a count they come

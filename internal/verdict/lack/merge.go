@@ -35,6 +35,7 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 	both := proto.CloneOf(older)
 	widen(both, newer)
 	both.Request, both.Event, both.Steps, both.Merged = 0, 0, Steps{older, newer}.Most(), true
+	both.Seq = min(older.Seq, newer.Seq)
 	if newer.Reason == Restore {
 		both.Reason = Restore
 	}

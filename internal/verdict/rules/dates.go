@@ -59,7 +59,8 @@ func (r *rule) afterPrevious(values reader) reader {
 
 // date returns that of the values which the step sets. The step has Holes.
 func (c *check) date() int64 {
-	if c.Unplaced || len(c.Holes.Missing()) == 0 && !HasUnseen(c.state) {
+	isWhole := len(c.Holes.Missing()) == 0 && !HasUnseen(c.state)
+	if c.Unplaced || c.undated || isWhole {
 		return 0
 	}
 	return max(c.Holes.Since(c.Seq), 0)

@@ -133,7 +133,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
 	replayed := Clone(state)
 	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsIdle())
-	lacksRecords := c.lacksRecords(p)
+	lacksRecords, unrecorded := c.lacksRecords(p), c.unrecordedLasts(p)
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
 			seq, p.First = p.Last, p.Last
@@ -145,6 +145,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 			st.Unsure, st.shown = true, p.Now
 		}
 		m.Work += (1 + len(c.rebuilt.byAction[st.Action]) + len(c.rebuilt.following)) * weight(replayed)
+		st.undated = slices.Contains(unrecorded, st.Action)
 		replayed = c.rebuilt.Check(replayed, st).State
 	}
 	m.Work += weight(replayed)
@@ -164,7 +165,6 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state.Totals, state.Incomplete, state.Full, state.Recall = replayed.Totals, replayed.Incomplete, replayed.Full, replayed.Recall
 	if p.Bounds {
 		state.Partial, state.Unseen = replayed.Partial, replayed.Unseen
-		c.undateUnrecorded(p, state)
 	}
 	c.forgetUnseen(p, state)
 	for _, d := range replayed.Deadlines {
@@ -211,13 +211,17 @@ func (c *Change) lacksRecords(p Past) bool {
 	return c.rebuilt.Follows() && (p.OtherCode || p.Unrecorded(NoAction))
 }
 
-// undateUnrecorded takes the date from the last values of those actions that the history may lack at any place.
-func (c *Change) undateUnrecorded(p Past, state *statev1.RuleState) {
+// unrecordedLasts returns the actions whose last step a rebuilt rule reads, and which the history may lack at any place.
+func (c *Change) unrecordedLasts(p Past) (actions []string) {
 	for _, r := range c.to.rules {
-		if c.rebuilds(r) {
-			state.Totals = r.undate(state.Totals, func(action string) bool { return p.Unrecorded(action) || p.Unseen(action) })
+		for _, t := range r.totals {
+			isRead := p.Bounds && c.rebuilds(r) && isLast(t)
+			if isRead && (p.Unrecorded(t.Action) || p.Unseen(t.Action)) {
+				actions = append(actions, t.Action)
+			}
 		}
 	}
+	return actions
 }
 
 // forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.

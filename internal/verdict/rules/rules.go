@@ -184,6 +184,8 @@ type Step struct {
 	Terse bool
 	// ofPast is set for a step of a past, which has no time but its event time.
 	ofPast bool
+	// undated is set by a migration if unseen steps with the same action may follow.
+	undated bool
 	// shown is set by a migration: until then, records that were no step may have changed the fields of the step.
 	shown int64
 }

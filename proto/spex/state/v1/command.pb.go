@@ -1364,7 +1364,9 @@ type RefuseStep struct {
 	Reason v1.Reason              `protobuf:"varint,2,opt,name=reason,proto3,enum=spex.types.v1.Reason" json:"reason,omitempty"`
 	// From feature level 11 on: the step has reached no shard, and is counted elsewhere. The command only marks its instance, with
 	// this as the reason; see spex.v1.MissingStep.
-	Missing       string `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing string `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`
+	// From feature level 12 on, with missing: the step may stand for several equal ones.
+	Several       bool `protobuf:"varint,4,opt,name=several,proto3" json:"several,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1418,6 +1420,13 @@ func (x *RefuseStep) GetMissing() string {
 		return x.Missing
 	}
 	return ""
+}
+
+func (x *RefuseStep) GetSeveral() bool {
+	if x != nil {
+		return x.Several
+	}
+	return false
 }
 
 // CountRecords adds to the ledger of a shard what has reached no shard. It is idempotent. From feature level 10 on.
@@ -7637,12 +7646,13 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"~\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\x98\x01\n" +
 	"\n" +
 	"RefuseStep\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
-	"\amissing\x18\x03 \x01(\tR\amissing\"E\n" +
+	"\amissing\x18\x03 \x01(\tR\amissing\x12\x18\n" +
+	"\aseveral\x18\x04 \x01(\bR\aseveral\"E\n" +
 	"\fCountRecords\x125\n" +
 	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\xa2\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +
