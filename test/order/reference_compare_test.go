@@ -116,9 +116,6 @@ func (c *comparison) checkProvable() {
 			place = ofHole
 		}
 		c.seen["provable "+place]++
-		if place == afterHole { //DEBUG
-			fmt.Println("SHARE", c.name, c.specification.Name, f.Kind, map[bool]string{true: "-", false: f.Name}[f.Kind == "forbidden"], c.got.accused.Has(f), c.whole.Has(f)) //DEBUG
-		} //DEBUG
 		switch {
 		case c.got.accused.Has(f):
 			c.seen["found "+place]++
