@@ -137,6 +137,21 @@ func TestManyMarksWithdrawNoProvedFinding(t *testing.T) {
 	}
 }
 
+// The first of two steps that are out of reach is taken at the end. The second follows it, and is late all the same.
+func TestAStepAfterOneWithoutAPlaceIsLateToo(t *testing.T) {
+	for level, want := range map[uint32]string{feature.OneStep - 1: "eyes", FeatureLevel: ""} {
+		r := newRental(t, "payroll", level)
+		r.play(hired + "; claim n=1 v=1 t=3s; claim n=2 v=4 t=10s")
+		for i := range 2 * MaxReplayed {
+			r.play(fmt.Sprintf("grant v=%d t=%dms", i+5, 20_000+100*i))
+		}
+		r.play("lend n=1 v=2 t=4s; approve n=2 v=3 t=5s")
+		if got := r.verdicts(); got != want {
+			t.Errorf("level %d: got %q, want %q", level, got, want)
+		}
+	}
+}
+
 func TestMergedMarksKeepTheirNumber(t *testing.T) {
 	r := playPayroll(t, hired)
 	for i := range 2 * lack.MaxSteps {

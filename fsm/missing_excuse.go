@@ -136,7 +136,11 @@ func (x excuser) leads(st *step) func(state string) []string {
 		case st.kind != stepReported:
 			allowed = state == t.To
 		case !named || ownName:
-			return slices.Concat(way.table().Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
+			targets := slices.Concat(way.table().Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
+			if len(targets) == 0 && t.Action == spec.Internal && x.entry.level >= feature.OneStep { // it may always stay
+				return []string{state}
+			}
+			return targets
 		default:
 			moved := model.Transition{From: state, Action: t.Action, To: t.To}
 			_, forbidden := way.table().Find(moved)

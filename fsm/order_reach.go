@@ -49,6 +49,10 @@ func (in *instance) reachOf(next *timeline.Step, req *request, tolerance int64, 
 		old := st.when(seq, tolerance)
 		earlier := old.Time <= next.Time
 		if next.Follows(&old, true) {
+			takenAtEnd := !st.is(movable) && !st.is(newest)
+			if takenAtEnd && level >= feature.OneStep { // the steps before it may have happened later
+				continue
+			}
 			r.newest = r.newest && earlier && st.is(newest)
 			break
 		}
