@@ -119,17 +119,14 @@ func (s naiveSpec) leads(from, to string) bool {
 	return reached[to]
 }
 
-// actionsAround returns the actions that can come before a state, and those that can come after it.
-func (s naiveSpec) actionsAround(state string) (before, after []string) {
+// actionsAfter returns the actions that can come after a state.
+func (s naiveSpec) actionsAfter(state string) (after []string) {
 	for _, e := range s.edges {
-		if s.leads(firstState, e.from) && s.leads(e.to, state) {
-			before = append(before, e.action)
-		}
 		if s.leads(state, e.from) {
 			after = append(after, e.action)
 		}
 	}
-	return before, after
+	return after
 }
 
 func (s naiveSpec) reentered() bool {

@@ -35,7 +35,7 @@ func (s naiveSpec) openAfter(d naiveDeadline, from, to string, wasOpen bool) (so
 // awaits reports whether a deadline matters in a state: an expected action can still come, or the rule is about remarks. Like the
 // payments of an order, those are not settled by its state.
 func (s naiveSpec) awaits(d naiveDeadline, state string) bool {
-	_, ahead := s.actionsAround(state)
+	ahead := s.actionsAfter(state)
 	return overlap(ahead, d.expect) || slices.Contains(slices.Concat(d.actions, d.expect), remark)
 }
 

@@ -167,10 +167,22 @@ func (l *ledger) checkResponse(id string, r *client.StepResponse) {
 		return
 	}
 	s := l.histories[id][r.GetSeq()-1]
+	if !r.GetDuplicate() && l.mayBeRevised(id, s) {
+		return
+	}
 	if r.GetConformance() != s.GetConformance() || r.GetExplanation() != s.GetExplanation() || r.GetState() != s.GetState() ||
 		r.GetVerdict() != s.GetVerdict() || r.GetAllowed() != s.GetAllowed() || !proto.Equal(r.GetOrigin(), s.GetOrigin()) {
 		l.failf("%s: response and history differ\n%v\n%v", id, r, s)
 	}
+}
+
+// mayBeRevised reports whether a cause that never came has excused a step, or one before it.
+func (l *ledger) mayBeRevised(id string, s *client.Step) bool {
+	return slices.ContainsFunc(l.histories[id][:s.GetSeq()], func(st *client.Step) bool { return slices.ContainsFunc(st.GetFindings(), isExcuse) })
+}
+
+func isExcuse(f *typesv1.Finding) bool {
+	return f.GetReason() == typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 }
 
 // contradiction names a field that disagrees with the conformance of a response, under the default policy.
@@ -180,7 +192,7 @@ func contradiction(r *client.StepResponse) string {
 	switch {
 	case (r.GetHeld() != nil) != (c == "pending"):
 		return "held"
-	case (r.GetExplanation() == "") != (c == "ok"):
+	case (r.GetExplanation() == "") != (c == "ok" && !slices.ContainsFunc(r.GetFindings(), isExcuse)):
 		return "explanation"
 	case (r.GetVerdict() == verdictOK) != (c == "ok"), (r.GetVerdict() == verdictPending) != (c == "pending"):
 		return "verdict"
@@ -249,6 +261,9 @@ func (l *ledger) checkReports() {
 			continue
 		}
 		s := l.histories[r.GetInstance()][r.GetSeq()-1]
+		if l.mayBeRevised(r.GetInstance(), s) {
+			continue
+		}
 		if r.GetConformance() != s.GetConformance() || r.GetAllowed() != s.GetAllowed() ||
 			!r.GetAlsoDeviation() && (r.GetExplanation() != s.GetExplanation() || !proto.Equal(r.GetOrigin(), s.GetOrigin())) {
 			l.failf("%s: report and history differ\n%v\n%v", r.GetInstance(), r.Report, s)
@@ -259,6 +274,9 @@ func (l *ledger) checkReports() {
 	}
 	for id, steps := range l.histories {
 		for _, s := range steps {
+			if l.mayBeRevised(id, s) {
+				break
+			}
 			if n := reported[s]; n > 1 || (n == 0) != (s.GetConformance() == "ok") {
 				l.failf("%s: a step has %d reports\n%v", id, n, s)
 			}
