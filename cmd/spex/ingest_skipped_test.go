@@ -61,7 +61,7 @@ func (s lending) has(id string, marks int, accused bool) {
 	var book struct {
 		Missing []struct{ Reason string } `json:"missing_steps"`
 	}
-	if err := json.Unmarshal([]byte(s.sh.stdout.String()), &book); err != nil {
+	if err := json.Unmarshal(s.sh.stdout.Bytes(), &book); err != nil {
 		s.Fatal(err)
 	}
 	if len(book.Missing) != marks || marks > 0 && book.Missing[0].Reason != "skipped" {
