@@ -161,6 +161,11 @@ func (c *comparison) isNamed(f reference.Fault) bool {
 			isItsStep := eventOf(st) == f.Step || f.Kind == reference.Overdue || f.Kind == reference.Timeout
 			return isItsStep && slices.Contains(titlesOf(st.GetPossibleDeviations()), titleOf(p))
 		}
+		// Like an accusation, a name for a search that gave up has the state of the order that Spex shows.
+		inShownOrder := isForTheLimit(p) && f.Kind == reference.Forbidden && p.GetTransition() != nil
+		if inShownOrder && slices.ContainsFunc(c.got.steps, shows) {
+			return true
+		}
 		needsNoStep := len(p.GetSeqs()) == maxNamedSteps || c.mayBeBlamedInstead(f) || c.followsItsName(f)
 		if (fits(f) || slices.ContainsFunc(c.hidden, fits)) && (needsNoStep || slices.ContainsFunc(c.got.steps, shows)) {
 			return true
