@@ -48,10 +48,11 @@ type inquiry struct {
 func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
 	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was, means: was.means(c, s.entry.now)}
 	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
+	hasRival := q.last > 0 && q.mayChangePlaces(q.last-1, q.last)
 	switch {
 	case !c.isOfStep():
 		q.edge = q.Len()
-	case c.ofEvidence && !q.isBusy(): // the change may remove all that spoke against another order of much earlier steps
+	case (c.ofEvidence || hasRival) && !q.isBusy(): // the change may remove all that spoke against another order of much earlier steps
 		q.edge = 0
 	case q.last >= 0:
 		q.edge = min(q.edge, q.firstRival(q.last))

@@ -103,6 +103,20 @@ func TestVerdictsFollowTheDefinition(t *testing.T) {
 	}
 }
 
+// Other seeds have found these lives.
+func TestRareLivesFollowTheDefinition(t *testing.T) {
+	seedOf := map[string]uint64{
+		"beside": 1216, // a step in order races, and so allows another order of a much earlier race
+	}
+	for _, s := range settings {
+		if n, ok := seedOf[s.name]; ok {
+			if c := compare(t, s.lifeOf(n), coverage{}); len(c.wrong) > 0 {
+				t.Error(c)
+			}
+		}
+	}
+}
+
 // checkShares checks the floors. The default seed must also meet each scene.
 func checkShares(t *testing.T, seen coverage) {
 	for place, floor := range floors {
