@@ -40,7 +40,8 @@ func (m marker) markRestored(rec *record) (marked bool) {
 		return false
 	}
 	p := m.spec(in.spec)
-	if p == nil || in.history.len() == 0 || in.rules.GetEventClock() || !rec.sharedWithService() {
+	onlyOfSources := in.rules.GetEventClock() || !rec.sharedWithService()
+	if p == nil || in.history.len() == 0 || onlyOfSources {
 		return false
 	}
 	_, expects := rules.Next(in.rules)
