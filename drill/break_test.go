@@ -71,7 +71,8 @@ func startCluster(t *testing.T) (*fakeCluster, *Workload) {
 	go func() { served <- srv.Serve(l) }()
 	t.Cleanup(func() {
 		srv.Stop()
-		if err := <-served; err != nil {
+		// A test that makes no call can end before Serve begins.
+		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			t.Error(err)
 		}
 	})

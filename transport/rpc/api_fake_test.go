@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strings"
 	"sync"
@@ -332,7 +333,8 @@ func startAPI(t testing.TB, backend Backend, opts APIOptions) *apiHarness {
 		_ = conn.Close()
 		h.server.Stop()
 		h.lifecycle.Wait()
-		if err := <-served; err != nil {
+		// A test that makes no call can end before Serve begins.
+		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			t.Errorf("serve: %v", err)
 		}
 	})
