@@ -94,6 +94,8 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 		renewCauses(found, faults)
 		atOnce := busy && !slices.ContainsFunc(faults, avoided.strays)
 		if mended == maxMended || atOnce || onlyKnownRules(faults, found) {
+			o.blameNearestRaces(faults, list, goal)
+			renewCauses(found, faults)
 			return withAvoided(found, faults)
 		}
 		before, leading = faults, untilWrongState(faults, &r.rec.live.history)
@@ -102,6 +104,31 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 		list = moveTo(list, goal[place], place)
 	}
 	return found
+}
+
+// blameNearestRaces gives each fault the last race up to its step as the cause. With an earlier race as the cause, the name would
+// outlast a late step that mends the fault.
+func (o *orderSearch) blameNearestRaces(faults []avoided, list, goal []int) {
+	first, last := -1, -1 // the places of the steps that change places with each other
+	for place, i := range list {
+		if i != goal[place] {
+			if place > last {
+				first = place
+			}
+			last = max(last, first+slices.Index(goal[first:], i))
+		}
+		for k := range faults {
+			if f := &faults[k]; first >= 0 && f.seq == o.steps[i].Seq {
+				f.passing, f.name.Reason = o.causeOfMove(list[first], goal[first])
+			}
+		}
+	}
+}
+
+// causeOfMove returns the sequence number of a step that passes another one, and why it may.
+func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
+	h, seq := &o.draft.history, o.steps[passing].Seq
+	return seq, h.at(o.steps[passed].Seq).whyUnordered(h.at(seq), o.judge.closeness(o.p, o.draft))
 }
 
 // keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
@@ -150,13 +177,11 @@ func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided)
 	if r.refused != nil {
 		return nil
 	}
-	h := &o.draft.history
-	a, b := o.steps[passed].Seq, o.steps[passing].Seq
-	reason := h.at(a).whyUnordered(h.at(b), o.judge.closeness(o.p, o.draft))
+	seq, reason := o.causeOfMove(passed, passing)
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
 		name := r.nameOf(f)
 		name.Reason = reason
-		list = append(list, avoided{f, name, b})
+		list = append(list, avoided{f, name, seq})
 	}
 	return list
 }

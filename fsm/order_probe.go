@@ -163,11 +163,39 @@ func (j *prober) outcomeOf(faults []fault) reorder.Outcome {
 // spareMatch returns a fault of the plain order that matches one of some faults, and that none of the others has or needs, or -1.
 func (j *prober) spareMatch(f fault, all []fault, matched []int) int {
 	for i, other := range j.plain {
-		if f.matches(other) && !slices.Contains(matched, i) && !slices.Contains(all, other) {
+		isSpare := !slices.Contains(matched, i) && !slices.Contains(all, other)
+		if isSpare && f.matches(other) && j.overlap(f, other) {
 			return i
 		}
 	}
 	return -1
+}
+
+// overlap reports whether a missed deadline of this order has run at the same time as one of another order. A deadline that is missed
+// today is no price for one that was missed yesterday.
+func (j *prober) overlap(own, other fault) bool {
+	h := &j.in.history
+	if !h.has(own.seq) || !h.has(other.seq) {
+		return true
+	}
+	a, b := h.at(own.seq).when(0, 0), h.at(other.seq).when(0, 0)
+	return max(a.Time-b.Time, b.Time-a.Time) <= j.limitOf(own)+j.p.rules.tolerance+a.Doubt+b.Doubt
+}
+
+// limitOf returns how much time a missed deadline has allowed, at most.
+func (j *prober) limitOf(missed fault) (limit int64) {
+	if missed == idling(missed.seq) {
+		return j.p.rules.timeout
+	}
+	if i := slices.IndexFunc(j.findings, func(f noted) bool { return f.fault == missed }); i >= 0 {
+		return int64(j.findings[i].Within.AsDuration())
+	}
+	for _, d := range j.in.rules.GetDeadlines() { // the timers have yet to report it
+		if d.Seq == missed.seq {
+			limit = max(limit, d.Within)
+		}
+	}
+	return limit
 }
 
 // fingerprint returns reorder.Outcome.State.

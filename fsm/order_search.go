@@ -27,9 +27,6 @@ type searcher struct {
 // search is revise from feature.Search on. It judges at least the steps from a place on again.
 func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, from uint64) *revision {
 	x := searcher{judge: s, rec: rec, p: p, draft: draft, prompt: c, bases: draft.basesFor(c.place, from), means: draft.means(c, s.entry.now)}
-	if len(x.bases) == 0 {
-		return nil
-	}
 	a := x.lookNear(from)
 	if a == nil {
 		return nil
@@ -44,15 +41,22 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 
 // lookNear makes the first attempt. In a short history, that is the long one already.
 func (x *searcher) lookNear(from uint64) *attempt {
-	near, nearest, budget := x.draft.nearBase(x.bases, from), x.bases[len(x.bases)-1], 0
-	if near == x.bases[0] {
-		budget = x.means.long
+	for len(x.bases) > 0 {
+		near, budget := x.draft.nearBase(x.bases, from), 0
+		if near == x.bases[0] {
+			budget = x.means.long
+		}
+		if a := x.attempt(near, budget); a != nil {
+			return a
+		}
+		x.giveUpBase(near)
 	}
-	a := x.attempt(near, budget)
-	if a == nil && near != nearest {
-		return x.attempt(nearest, 0)
-	}
-	return a
+	return nil
+}
+
+// giveUpBase forgets a state after which the steps cannot be judged again, as before some migrations, and the states before it.
+func (x *searcher) giveUpBase(base *statev1.SavedState) {
+	x.bases = x.bases[slices.Index(x.bases, base)+1:]
 }
 
 // lookBeforeRivals tries again from before all steps that may change places with those at fault. That spares a busy instance most long
@@ -76,6 +80,10 @@ func (x *searcher) lookFar(a *attempt) *attempt {
 		return a
 	}
 	far := x.attempt(x.bases[0], budget)
+	for far == nil && x.bases[0] != a.base {
+		x.giveUpBase(x.bases[0])
+		far = x.attempt(x.bases[0], budget)
+	}
 	x.paid += far.replayed()
 	if !far.isUsable() { // no replay can begin further back
 		a.conclusive = true

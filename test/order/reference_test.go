@@ -106,7 +106,10 @@ func TestVerdictsFollowTheDefinition(t *testing.T) {
 // Other seeds have found these lives.
 func TestRareLivesFollowTheDefinition(t *testing.T) {
 	seedOf := map[string]uint64{
-		"beside": 1216, // a step in order races, and so allows another order of a much earlier race
+		"beside":      1216, // a step in order races, and so allows another order of a much earlier race
+		"stalling":    1073, // another order would miss a later deadline in place of an earlier one
+		"finished":    1023, // a replay can cross the end of the rollout, but not its beginning
+		"overlapping": 1052, // a late step mends a fault long after the first race of a search
 	}
 	for _, s := range settings {
 		if n, ok := seedOf[s.name]; ok {
