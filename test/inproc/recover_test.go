@@ -184,6 +184,23 @@ func TestARecoveryThatChangesNothingWritesNothing(t *testing.T) {
 	}
 }
 
+func TestARecoveryNeedsNoTemporaryDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	alone(t, func(t *testing.T) {
+		c := startWithOrders(t, 2, newRecorder())
+		c.MustStop(0)
+		if err := os.CopyFS(dir, os.DirFS(c.dirs[0])); err != nil {
+			t.Fatal(err)
+		}
+	})
+	t.Setenv("TMPDIR", filepath.Join(dir, "none"))
+	for _, dry := range []bool{true, false} {
+		if _, done, err := cluster.RecoverGroups(cluster.RecoverOptions{Dir: dir, Dry: dry}); err != nil || len(done) != 2 {
+			t.Errorf("dry %v: %d groups, %v", dry, len(done), err)
+		}
+	}
+}
+
 // describeFiles returns the name, time and checksum of all that is below a directory.
 func describeFiles(t *testing.T, dir string) (files []string) {
 	t.Helper()
