@@ -26,6 +26,7 @@ func TestBadStepOfABatchFailsAlone(t *testing.T) {
 	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
 	for bad, says := range map[string]string{
 		`"state": "paid"`:                     `did you mean "to_state"?`,
+		`"sender": {"action": "pay"}`:         "another part of the request",
 		`"event_time": "2026-03-14T09:05:00"`: "with a T and a zone",
 		`"data": {"a": [1]}`:                  "a number, a boolean or null",
 		`"action": "__initialisation__"`:      "__initialisation__",

@@ -59,6 +59,9 @@ func withHint(text string, of protoreflect.MessageDescriptor) string {
 			near = append(near, fmt.Sprintf("%q", name))
 		}
 	}
+	if slices.Contains(near, fmt.Sprintf("%q", m[1])) {
+		return text + ": that field belongs to another part of the request"
+	}
 	if len(near) == 0 {
 		return text
 	}
