@@ -29,7 +29,7 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 			continue
 		}
 		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
-		earliest := until - int64(m.causeTimeout(rec))
+		earliest := min(until-int64(m.causeTimeout(rec)), rec.remembersSince())
 		if millis, dated := requests.TimeOf(id); dated {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
 		}
@@ -42,6 +42,19 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 		}
 		m.excuseBy(rec, p, in.missing.With(mark))
 	}
+}
+
+// remembersSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
+// before then is no known hole, since it may be a stored step.
+func (r *record) remembersSince() int64 {
+	if r.window.Len() < requests.MinRemembered || r.window.At(0).Incarnation != r.live.incarnation {
+		return 0
+	}
+	oldest, h := r.window.At(0), &r.live.history
+	if !h.has(oldest.Seq) {
+		return oldest.At
+	}
+	return h.at(oldest.Seq).when(0, 0).NotAfter
 }
 
 // quietSince returns the moment after the last kept step before a time, or else that time.

@@ -126,6 +126,15 @@ func (h *hearing) refuse(st reference.Step, why string) {
 	h.propose(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: api.StepCommand(r, nil).GetStep(), Missing: why}}})
 }
 
+// idOfCause returns the request id of a step. The reference knows when a lost cause has happened, so a UUIDv7 tells Spex.
+func (h *hearing) idOfCause(st reference.Step) string {
+	if !st.AnyNumber {
+		return strconv.Itoa(st.Number)
+	}
+	millis := h.start.Add(st.Time).UnixMilli()
+	return fmt.Sprintf("%08x-%04x-7000-8000-%012x", millis>>16, millis&0xffff, st.Number)
+}
+
 func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 	r := &spexv1.TransitionRequest{
 		Namespace: namespace, Id: lifeID, Action: st.Action, RequestId: strconv.Itoa(st.Number), EventTime: timestamppb.New(h.start.Add(st.Time)),
@@ -138,7 +147,7 @@ func (h *hearing) request(st reference.Step) *spexv1.TransitionRequest {
 		r.Version = new(uint64(st.Version))
 	}
 	if st.Cause != 0 {
-		r.After = []string{strconv.Itoa(st.Cause)}
+		r.After = []string{h.idOfCause(h.step(st.Cause))}
 	}
 	switch {
 	case isTable(st.Process):
