@@ -31,7 +31,9 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m.Links, m.MoreLinks = v.Links()
 	m.OrderUnknown, m.LacksStep = v.OrderUnknown, v.LacksStep
 	for _, step := range v.MissingSteps() {
-		m.MissingSteps = append(m.MissingSteps, &spexv1.MissingStep{Action: step.Action, Reason: step.Reason, EventTime: timeOf(step.EventTime)})
+		m.MissingSteps = append(m.MissingSteps, &spexv1.MissingStep{
+			Action: step.Action, Reason: step.Reason, Skipped: step.Skipped, EventTime: timeOf(step.EventTime),
+		})
 	}
 	m.PossibleDeviations, m.NotChecked = v.PossibleDeviations(), &spexv1.NotChecked{}
 	for _, d := range v.NotChecked() {

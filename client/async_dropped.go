@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/lost"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -45,6 +46,7 @@ type droppedCalls struct {
 type callName struct {
 	id, action, state string
 	data              uint32
+	version           uint64
 }
 
 type droppedCall struct {
@@ -63,7 +65,7 @@ func nameOfCall(sc stepCall) callName {
 	if sc.isBeginning() {
 		return callName{id: sc.key().id, action: spec.Initialisation}
 	}
-	return callName{sc.step.Id, sc.step.Action, sc.step.ToState, crc32.ChecksumIEEE(fmt.Append(nil, sc.step.Data))}
+	return callName{sc.step.Id, sc.step.Action, sc.step.ToState, crc32.ChecksumIEEE(fmt.Append(nil, sc.step.Data)), sc.step.GetVersion()}
 }
 
 // addSkipped notes a call that was behind a refused one, unless the refusal says that the calls were for another instance or for none.
@@ -91,7 +93,8 @@ func (d *droppedCalls) add(sc stepCall, counts bool) {
 	case len(d.calls) == maxDropped:
 		d.count++
 	default:
-		step := &spexv1.MissingStep{Id: name.id, Action: name.action, RequestId: sc.request().GetRequestId(), EventTime: sc.step.GetEventTime()}
+		step := lost.Name(sc.step)
+		step.Id, step.Action, step.RequestId = name.id, name.action, sc.request().GetRequestId()
 		d.calls[name] = &droppedCall{step: step, at: time.Now(), unchecked: sc.unchecked, counts: counts}
 	}
 	d.any.Store(true)

@@ -36,7 +36,7 @@ func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
 	}
 	m.markIfErased(step.GetKey())
 	if !m.hasCome(step) {
-		m.markLoss(loss{step, strings.Clone(c.GetMissing()), m.now, c.GetSeveral()})
+		m.markLoss(loss{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}
 }
@@ -75,7 +75,7 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.markLoss(loss{c, lack.Refused, m.now, another})
+		m.markLoss(loss{step: c, reason: lack.Refused, arrived: m.now, several: another})
 	}
 }
 
@@ -86,6 +86,8 @@ type loss struct {
 	arrived int64
 	// several is set if further steps may be missing that nothing tells from this one.
 	several bool
+	// mayLower is set if the step has lost data with a negative number.
+	mayLower bool
 }
 
 // mark is markLoss for one step.
@@ -150,8 +152,11 @@ func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss,
 	if m.level < feature.OneStep {
 		return marks.With(missing), i < 0
 	}
+	missing.MayLower = missing.MayLower || l.mayLower
 	if !l.several {
 		missing.Steps = 1
+	} else if missing.Request == 0 && len(missing.Actions) == 0 { // the time is only that of the first step
+		missing.Until = l.arrived
 	}
 	switch {
 	case i < 0:
@@ -384,12 +389,14 @@ type MissingStep struct {
 	Action, Reason string
 	// EventTime is zero if it is unknown.
 	EventTime time.Time
+	// Skipped is that of spexv1.MissingStep.
+	Skipped bool
 }
 
 // MissingSteps lists the steps that the instance lacks.
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
-		one := MissingStep{Reason: m.Reason, EventTime: eventTime(m.EventTime)}
+		one := MissingStep{Reason: lack.AsReleased(m.Reason), Skipped: m.Reason == lack.Skipped, EventTime: eventTime(m.EventTime)}
 		if m.Reason == lack.Cause { // the time is that of the step which has named it
 			one.EventTime = time.Time{}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -77,6 +78,10 @@ func TestEachHoleLeavesTheSameKnown(t *testing.T) {
 
 func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 	const takeTwice = "; take t=20s; take t=30s"
+	var manyRequests string
+	for i := range 2 * requests.MinRemembered {
+		manyRequests += fmt.Sprintf("; claim n=1 id=%d", 10+i)
+	}
 	for _, tt := range []struct{ name, script, want string }{
 		{"one step counts once", hired + "; grant t=9s missing=dropped" + takeTwice, "granted granted?dropped"},
 		{"also if the news comes late", hired + takeTwice + "; pay n=1; grant t=9s missing=dropped", "granted granted?dropped"},
@@ -84,6 +89,8 @@ func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 		{"one step that is refused twice", hired + "; grant id=1 t=9s missing=refused; grant id=1 t=9s missing=refused" + takeTwice, "granted granted?refused"},
 		{"one of two with one time comes", hired + "; grant id=1 t=9s missing=refused; grant id=2 t=9s missing=refused; grant id=1 t=9s" + takeTwice, "granted?refused"},
 		{"equal steps that are named once", hired + "; grant t=9s missing=dropped several=yes" + takeTwice, "granted?dropped"},
+		{"any steps from a time on", hired + "; pay n=1 t=15s; leave t=20s; - t=9s missing=dropped several=yes", "leave?dropped"},
+		{"also after a later step", hired + "; claim n=1 t=15s; approve n=1 t=20s; - t=9s missing=dropped several=yes", "eyes?dropped"},
 		{"an id that is reused twice", hired + "; pay n=1 id=1 t=5s; grant n=1 id=1 t=8s; grant n=2 id=1 t=9s" + takeTwice, "granted?refused"},
 		{"an older mark stands for any number", hired + "; grant t=9s missing=dropped; upgrade" + takeTwice, "granted?dropped"},
 		{"one step moves once", hired + "; promote t=9s missing=dropped; leave t=20s", "leave"},
@@ -103,6 +110,8 @@ func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 
 		{"a cause that never comes", "begin; grant id=2 after=1 t=20s; wait", "grant?cause"},
 		{"without times", "begin; grant id=2 after=1; wait", "grant?cause"},
+		{"long before the step that names it", "begin; grant t=20s; grant t=30s; wait; grant id=2 after=1; wait", "grant?cause"},
+		{"not before the ids that are forgotten", hired + "; take t=5s" + manyRequests + "; wait; grant id=2; grant id=3 after=1; wait", "granted"},
 		{"not a later step", hired + "; grant id=2 after=1 t=20s; wait; hire t=1h", "hire"},
 		{"it comes after all", "begin; grant id=2 after=1 t=20s; wait; hire id=1 t=10s", ""},
 		{"and explains nothing", hired + "; take id=2 after=1 t=20s; wait; pay n=1 id=1 t=10s", "granted"},
@@ -173,7 +182,7 @@ func TestAnUncheckedRuleNamesItsCauseAndCure(t *testing.T) {
 	} {
 		v, _ := playPayroll(t, script+"; pay n=1").shard.Instance(rentalKey)
 		st, _ := v.Step(v.Seq)
-		if got := st.Findings.List()[0].Explanation; !strings.Contains(got, lack.Why(reason)+". To check the rule, "+lack.Cure(reason)) {
+		if got := st.Findings.List()[0].CauseAndCure; !strings.Contains(got, lack.Why(reason)+". To check the rule, "+lack.Cure(reason)) {
 			t.Errorf("%s: %s", script, got)
 		}
 	}

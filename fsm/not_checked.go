@@ -36,6 +36,9 @@ func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
 		missing = []MissingStep{{Reason: lack.TooLate}}
 	}
 	for _, m := range missing {
+		if m.Skipped {
+			m.Reason = lack.Skipped
+		}
 		name := "a step"
 		if m.Action != "" {
 			name = fmt.Sprintf("the step %q", m.Action)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -48,7 +49,8 @@ func askRows(a args, m *Shard) {
 			} else if d := e.Recent[0].GetPossible(); d != nil {
 				a.s.printf("%d times possible: rule %s, for %s", e.Count, d.Rule, d.Reason)
 			} else {
-				a.s.printf("%d times %s, lately: %s", e.Count, lowerName(e.Kind, "REPORT_KIND_"), m.Finding(e.Recent[0]).GetExplanation())
+				f := m.Finding(e.Recent[0])
+				a.s.printf("%d times %s, lately: %s", e.Count, lowerName(e.Kind, "REPORT_KIND_"), cmp.Or(f.CauseAndCure, f.Explanation))
 			}
 		}
 		return

@@ -9,7 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/wire/lost"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -176,4 +180,53 @@ func TestADroppedStepOfTheGoClientMayBeSeveral(t *testing.T) {
 	}
 	d.step("a", "close")
 	d.says("deviations --fail-on-deviation", 0, "1 possible deviation")
+}
+
+func TestADroppedStepIsNamedWithItsVersionAndSign(t *testing.T) {
+	const rules = `data: {amount: number}
+rules:
+  - {name: capped, action: bill, require: sum.bill.amount + data.amount <= 10}
+  - {name: renewed, action: close, require: count.renew > 0}`
+	bill := func(amount string) *spexv1.TransitionRequest {
+		return &spexv1.TransitionRequest{Action: "bill", Data: map[string]string{"amount": amount}}
+	}
+	renewByFastClock := func(version uint64) *spexv1.TransitionRequest {
+		return &spexv1.TransitionRequest{Action: "renew", Version: &version, EventTime: timestamppb.New(serverEpoch)}
+	}
+	d := newPlanDesk(t, rules)
+	for id, tt := range map[string]struct {
+		dropped *spexv1.TransitionRequest
+		next    string
+		accused bool
+	}{
+		"negative": {bill("-5"), "bill", false},
+		"positive": {bill("5"), "bill", true},
+		"earlier":  {renewByFastClock(1), "close", false},
+		"later":    {renewByFastClock(3), "close", true},
+	} {
+		d.begin(id)
+		tt.dropped.Id = id
+		if err := d.c.MarkMissing(t.Context(), []*spexv1.MissingStep{lost.Name(tt.dropped)}); err != nil {
+			t.Fatal(err)
+		}
+		d.step(id, tt.next, d.at(time.Second), client.WithVersion(2), client.WithData(map[string]string{"amount": "12"}))
+		got, err := d.c.Get(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		accused, possible := len(got.GetInstance().GetBrokenRules()) > 0, len(got.GetInstance().GetPossibleDeviations()) > 0
+		if accused != tt.accused || possible == tt.accused {
+			t.Errorf("%s: accused %v, possible %v", id, accused, possible)
+		}
+	}
+}
+
+func TestTextsNameTheOneCauseOfAnUncheckedRule(t *testing.T) {
+	d := newPlanDesk(t, "data: {month: number}\nrules: [{name: monthly, action: bill, per: [month], require: count.bill == 0}]")
+	d.begin("a")
+	d.step("a", "bill")
+	cure := lack.Cure(lack.NoKey)
+	d.says("instance transition a bill --data month=3", 0, cure, "!mocked")
+	d.says("instance history a", 0, cure, "!mocked")
+	d.says("deviations", 0, cure, "!mocked")
 }

@@ -66,7 +66,7 @@ export function finding(spec, version, f, shownRule) {
   const word = wordOf(f);
   const box = (...content) => h(`div.why.${styleOfWord(word)}`, null, ruleMark(word), ': ', content);
   if (f.rule === shownRule?.name && ['broken', 'overdue'].includes(word)) return box(name(particulars(f.explanation, shownRule)));
-  return box(f.rule ? [toRule(spec, version, f.rule, f.rule_title), '. '] : null, name(f.explanation));
+  return box(f.rule ? [toRule(spec, version, f.rule, f.rule_title), '. '] : null, name(f.cause_and_cure || f.explanation));
 }
 
 // violatedBy returns the rules that a step broke, or whose deadline it opened in vain.

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/lost"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -189,7 +190,7 @@ func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.Transition
 	}
 	var names []*spexv1.MissingStep
 	for _, step := range steps {
-		name := &spexv1.MissingStep{Id: step.Id, Action: step.Action, RequestId: step.RequestId, EventTime: step.EventTime}
+		name := lost.Name(step)
 		if step.Begins {
 			name.Action = client.Begin
 			r.countHolds(step.Id, maxHolds) // a hold would end before the repair, so the later steps are kept aside too

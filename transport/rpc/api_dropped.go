@@ -66,8 +66,8 @@ func (s *apiServer) countDropped(ctx context.Context, counts []*spexv1.DroppedSt
 		}
 		for _, step := range dropped.Steps {
 			mark := accounts.MarkOfDropped(dropped.Namespace, step, caller.Limits(method).In(dropped.Namespace))
-			if mark != nil {
-				mark.Several = mayBeGoClient
+			if mark != nil && mayBeGoClient {
+				mark.Several = true
 			}
 			marks = append(marks, mark)
 		}

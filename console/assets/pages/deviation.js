@@ -94,7 +94,7 @@ function demand({ rule }, title = '') {
 // aboutRule shows how often a rule held, and where it could not be checked.
 function aboutRule({ r, versions, all, overdue }) {
   const { rule, counts: c } = r, deadline = rule.expect.length > 0;
-  const whyUnchecked = o => o.finding.explanation.replace(`Rule ${JSON.stringify(rule.name)} was not checked for ${JSON.stringify(o.instance)}: `, '');
+  const whyUnchecked = o => (o.finding.cause_and_cure || o.finding.explanation).replace(`Rule ${JSON.stringify(rule.name)} was not checked for ${JSON.stringify(o.instance)}: `, '');
   const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: whyUnchecked(o) }));
   return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
     versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,

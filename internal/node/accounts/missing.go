@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/wire/lost"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -50,7 +51,7 @@ func MarkOfRefused(namespace string, r *spexv1.TransitionRequest, why typesv1.Re
 	if !malformed || ofLog || tellsNothing {
 		return nil
 	}
-	return markOf(namespace, r.GetId(), step, r.GetEventTime(), lack.Refused)
+	return markOf(namespace, r.GetId(), step, r.GetEventTime(), lack.Refused, lost.HasNegative(r.GetData()))
 }
 
 // AsStep returns what counts and marks need of a beginning.
@@ -58,14 +59,23 @@ func AsStep(r *spexv1.InitInstanceRequest) *spexv1.TransitionRequest {
 	return &spexv1.TransitionRequest{Namespace: r.GetNamespace(), Spec: r.GetSpec(), Id: r.GetId(), Begins: true, EventClock: r.GetEventClock()}
 }
 
-// MarkOfDropped is MarkOfRefused for a step that its client has given up.
+// MarkOfDropped is MarkOfRefused for a step that its client has given up. In a long outage, a client names only the instance and the
+// first time, for any number of steps.
 func MarkOfDropped(namespace string, m *spexv1.MissingStep, specs []string) *statev1.RefuseStep {
 	step := &statev1.Step{Action: m.GetAction(), RequestId: m.GetRequestId(), Specs: specs}
-	return markOf(namespace, m.GetId(), step, m.GetEventTime(), lack.Dropped)
+	coversLater := m.GetAction() == "" && m.GetRequestId() == ""
+	if m.Version != nil && !coversLater {
+		step.Version = new(*m.Version)
+	}
+	mark := markOf(namespace, m.GetId(), step, m.GetEventTime(), lack.Dropped, m.GetHasNegative())
+	if mark != nil {
+		mark.Several = coversLater
+	}
+	return mark
 }
 
 // markOf completes a step, and leaves out what is malformed. It returns nil if no instance can have had the step.
-func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp, reason string) *statev1.RefuseStep {
+func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp, reason string, hasNegative bool) *statev1.RefuseStep {
 	usable := step.Action == "" || step.Action == spec.Initialisation || spec.CheckAction("action", step.Action) == nil
 	if !usable || spec.CheckNamespace("namespace", namespace) != nil || spec.CheckIdentifier("id", id) != nil {
 		return nil
@@ -78,7 +88,7 @@ func markOf(namespace, id string, step *statev1.Step, at *timestamppb.Timestamp,
 	}
 	step.Key = &statev1.Key{Namespace: strings.Clone(namespace), Id: strings.Clone(id)}
 	step.Action, step.RequestId = strings.Clone(step.Action), strings.Clone(step.RequestId)
-	return &statev1.RefuseStep{Step: step, Missing: reason}
+	return &statev1.RefuseStep{Step: step, Missing: reason, HasNegative: hasNegative}
 }
 
 // Marks tells the shards of steps that have not reached them. It is safe for concurrent use.

@@ -254,7 +254,8 @@ func unexplained(report *statev1.ReportRecord) *spexv1.Occurrence {
 func (r reader) explain(report *statev1.ReportRecord) string {
 	switch {
 	case report.GetFinding() != nil:
-		return r.shard.Finding(report).GetExplanation()
+		f := r.shard.Finding(report)
+		return cmp.Or(f.GetCauseAndCure(), f.GetExplanation())
 	case report.GetKind() == ledger.Timeout:
 		return fmt.Sprintf("%q took no further step in time after step %d.", report.GetStep().GetKey().GetId(), report.GetStep().GetSeq())
 	}

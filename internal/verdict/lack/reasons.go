@@ -35,7 +35,7 @@ var words = map[string]struct{ why, cure string }{
 	Refused: {"was refused", sendAgain},
 	Dropped: {"was dropped by its client", sendAgain},
 	Skipped: {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
-	TooLate: {"came too late to take its place", "send steps sooner, each with an event time, for 'model: specification'"},
+	TooLate: {"came too late to take its place", "send steps sooner, each with an event time. Only with 'model: specification' can a late step take its place"},
 	Lost:    {"was lost", sendAgain},
 	Cause:   {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},
 	Restore: {"may have been lost in a restore", "compare the history with your own records"},
@@ -53,6 +53,14 @@ var words = map[string]struct{ why, cure string }{
 	Rollout:   {"may not have been reported by the other code of a rollout", sendRows},
 	Rows:      {"may be among existing rows that have not all arrived", "let ingest finish reading the rows"},
 	Unseen:    {"is not in the history", sendRows},
+}
+
+// AsReleased returns a reason for the fields of v0.6.0, where a skipped record is a dropped step.
+func AsReleased(reason string) string {
+	if reason == Skipped {
+		return Dropped
+	}
+	return reason
 }
 
 // IsReason reports whether a text is one of the reasons.

@@ -27,6 +27,7 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	switch gap := f.Withdrawn && f.Reason == noTotals; {
 	case f.Reason == MissingStep && !(f.Withdrawn && f.Kind == Unchecked):
 		f.Explanation = explainMissing(f, id, name)
+		f.Text = marks.AsReleased(f.Text)
 		return f
 	case f.Revised:
 		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the steps were judged again, in the order in which they happened."
@@ -53,10 +54,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s.", id, name, s.awaited(r), within)
 	case f.Kind == Overdue:
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
-	case f.Kind == Unchecked && f.ExistingRows:
-		f.Explanation = fmt.Sprintf("Rule %s was not checked for the existing rows of %q: %s", name, id, r.whyUnchecked(f, form))
 	case f.Kind == Unchecked:
-		f.Explanation = fmt.Sprintf("Rule %s was not checked for %q: %s", name, id, r.whyUnchecked(f, form))
+		r.explainUnchecked(f, id, name, form)
 	case s.Encoding().Has(f.Action):
 		f.Explanation = s.explainRows(r, f, id, name)
 	default:
@@ -80,6 +79,19 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation += fmt.Sprintf(" The step had waited in vain for %s: if that only comes late, nothing may be wrong.", strings.Join(f.MissingCauses, ", "))
 	}
 	return f
+}
+
+// explainUnchecked gives an unchecked finding its words.
+func (r *rule) explainUnchecked(f *typesv1.Finding, id, name string, form typesv1.DataType) {
+	subject := strconv.Quote(id)
+	if f.ExistingRows {
+		subject = "the existing rows of " + subject
+	}
+	head := fmt.Sprintf("Rule %s was not checked for %s: ", name, subject)
+	f.Explanation = head + r.whyUnchecked(f, form)
+	if why := whyUnseenInWords(f); why != "" {
+		f.CauseAndCure = head + why
+	}
 }
 
 // copyOf is proto.CloneOf, which takes several times as long. After a hole, each step may have a finding.
@@ -197,9 +209,6 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return fmt.Sprintf("no %q came before one of them. If that is allowed, let the rule test for it with count.", f.Field)
 	case f.ExistingRows && f.Reason == overLimit && f.Field != "":
 		return fmt.Sprintf("they have more than %d KiB of data. The totals have them all, and later steps are checked.", maxKeptBytes>>10)
-	}
-	if why := whyUnseenInWords(f); why != "" {
-		return why
 	}
 	switch f.Reason {
 	case missing:

@@ -2005,8 +2005,14 @@ type MissingStep struct {
 	// Empty if it is unknown, and "__initialisation__" for a beginning.
 	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// Only in responses: "refused", "dropped", "skipped", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
-	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Only in responses: "refused", "dropped", "too_late", "lost", "cause", or "restore" for all that happened after a backup.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Only in responses, with "dropped": the step was in a record that ingest has skipped.
+	Skipped bool `protobuf:"varint,6,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Only in requests: the version of the step, and whether its data has a negative number, so that the step may have lowered a sum.
+	// Over HTTP, servers before v0.7.0 refuse both.
+	Version       *uint64 `protobuf:"varint,7,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	HasNegative   bool    `protobuf:"varint,8,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2074,6 +2080,27 @@ func (x *MissingStep) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *MissingStep) GetSkipped() bool {
+	if x != nil {
+		return x.Skipped
+	}
+	return false
+}
+
+func (x *MissingStep) GetVersion() uint64 {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return 0
+}
+
+func (x *MissingStep) GetHasNegative() bool {
+	if x != nil {
+		return x.HasNegative
+	}
+	return false
 }
 
 type TransitionResult struct {
@@ -12420,7 +12447,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12*\n" +
-	"\x05steps\x18\x04 \x03(\v2\x14.spex.v1.MissingStepR\x05steps\"\xa7\x01\n" +
+	"\x05steps\x18\x04 \x03(\v2\x14.spex.v1.MissingStepR\x05steps\"\x8f\x02\n" +
 	"\vMissingStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -12428,7 +12455,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x129\n" +
 	"\n" +
 	"event_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xa5\x01\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
+	"\askipped\x18\x06 \x01(\bR\askipped\x12\x1d\n" +
+	"\aversion\x18\a \x01(\x04H\x00R\aversion\x88\x01\x01\x12!\n" +
+	"\fhas_negative\x18\b \x01(\bR\vhasNegativeB\n" +
+	"\n" +
+	"\b_version\"\xa5\x01\n" +
 	"\x10TransitionResult\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x123\n" +
@@ -14017,6 +14049,7 @@ func file_spex_v1_spex_proto_init() {
 		return
 	}
 	file_spex_v1_spex_proto_msgTypes[3].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[9].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[10].OneofWrappers = []any{
 		(*TransitionResult_Response)(nil),
 		(*TransitionResult_Error)(nil),

@@ -202,7 +202,7 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		}
 	}
 	if r.Explanation != "" {
-		l.Add("  why", r.Explanation)
+		l.Add("  why", view.WithCauses(r.Explanation, r.Findings...))
 	}
 	if len(r.BrokenRules) > 0 && !r.Rejected {
 		l.Add("  note", "not rejected: on_error.rule accepts steps that break a rule")

@@ -214,7 +214,7 @@ func (s stepJSON) notes() []string {
 			deadlines = append(deadlines, f.Headline(), f.Explanation)
 		}
 	}
-	notes = append(notes, s.Explanation)
+	notes = append(notes, view.WithCauses(s.Explanation, s.Findings...))
 	notes = append(notes, deadlines...)
 	notes = append(notes, s.possibleNotes()...)
 	if note := s.timeoutNote(); note != "" {

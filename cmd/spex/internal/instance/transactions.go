@@ -92,7 +92,7 @@ func transactionNotes(steps []stepJSON) (notes []string) {
 		}
 		for _, f := range s.Findings {
 			add(f.Headline())
-			add(f.Explanation)
+			add(view.WithCauses(f.Explanation, f))
 		}
 		add(s.timeoutNote())
 		for _, note := range s.possibleNotes() {

@@ -29,7 +29,8 @@ type RuleFindingJSON struct {
 	FailedKeys     [][]string `json:"failed_keys,omitempty"`      // only for a broken rule with `for_every`: up to 20 keys that fail; `values` belongs to the first
 	MoreFailedKeys uint32     `json:"more_failed_keys,omitempty"` // only if more keys fail: their number
 
-	RuleTitle string `json:"rule_title,omitempty"` // the first sentence of the description of its rule, if there is one
+	RuleTitle    string `json:"rule_title,omitempty"`     // the first sentence of the description of its rule, if there is one
+	CauseAndCure string `json:"cause_and_cure,omitempty"` // only if unseen steps leave the rule unchecked: `explanation` with the one cause, and what to do
 
 	// caption is the title of its deviation, or empty if it is none.
 	caption string
@@ -40,7 +41,8 @@ func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
 	out := RuleFindingJSON{
 		Kind: KindName(f.GetKind()), Rule: f.GetRule(), Seq: f.GetSeq(), Action: f.GetAction(), Key: ListJSON(f.GetKey()), Values: ListJSON(f.GetValues()),
 		Deadline: TimeJSON(f.GetDeadline()), Withdrawn: f.GetWithdrawn(), Explanation: f.GetExplanation(), ExistingRows: f.GetExistingRows(),
-		Revised: f.GetRevised(), MoreFailedKeys: f.GetMoreFailedKeys(), RuleTitle: f.GetRuleTitle(), caption: triage.FindingCaption(f),
+		Revised: f.GetRevised(), MoreFailedKeys: f.GetMoreFailedKeys(), RuleTitle: f.GetRuleTitle(), CauseAndCure: f.GetCauseAndCure(),
+		caption: triage.FindingCaption(f),
 	}
 	for _, key := range f.GetFailedKeys() {
 		out.FailedKeys = append(out.FailedKeys, key.GetValues())
@@ -49,6 +51,16 @@ func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
 		out.Reason = new(EnumName(f.GetReason().String(), "UNCHECKED_REASON_"))
 	}
 	return out
+}
+
+// WithCauses returns an explanation in which each unchecked rule among some findings has its one cause, and the cure.
+func WithCauses(explanation string, findings ...RuleFindingJSON) string {
+	for _, f := range findings {
+		if f.CauseAndCure != "" {
+			explanation = strings.Replace(explanation, f.Explanation, f.CauseAndCure, 1)
+		}
+	}
+	return explanation
 }
 
 // ListJSON and DataJSON return their argument, but never nil.

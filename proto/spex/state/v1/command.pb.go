@@ -1366,7 +1366,9 @@ type RefuseStep struct {
 	// this as the reason; see spex.v1.MissingStep.
 	Missing string `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`
 	// From feature level 12 on, with missing: the step may stand for several equal ones.
-	Several       bool `protobuf:"varint,4,opt,name=several,proto3" json:"several,omitempty"`
+	Several bool `protobuf:"varint,4,opt,name=several,proto3" json:"several,omitempty"`
+	// Likewise: the data of the step, which the command lacks, has a negative number.
+	HasNegative   bool `protobuf:"varint,5,opt,name=has_negative,json=hasNegative,proto3" json:"has_negative,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1425,6 +1427,13 @@ func (x *RefuseStep) GetMissing() string {
 func (x *RefuseStep) GetSeveral() bool {
 	if x != nil {
 		return x.Several
+	}
+	return false
+}
+
+func (x *RefuseStep) GetHasNegative() bool {
+	if x != nil {
+		return x.HasNegative
 	}
 	return false
 }
@@ -7646,13 +7655,14 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\x98\x01\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xbb\x01\n" +
 	"\n" +
 	"RefuseStep\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x12\x18\n" +
-	"\aseveral\x18\x04 \x01(\bR\aseveral\"E\n" +
+	"\aseveral\x18\x04 \x01(\bR\aseveral\x12!\n" +
+	"\fhas_negative\x18\x05 \x01(\bR\vhasNegative\"E\n" +
 	"\fCountRecords\x125\n" +
 	"\x06counts\x18\x01 \x03(\v2\x1d.spex.state.v1.CountedRecordsR\x06counts\"\xa2\x02\n" +
 	"\x0eCountedRecords\x12\x1c\n" +

@@ -2394,7 +2394,10 @@ type Finding struct {
 	FailedKeys     []*FailedKey `protobuf:"bytes,720,rep,name=failed_keys,json=failedKeys,proto3" json:"failed_keys,omitempty"`
 	MoreFailedKeys uint32       `protobuf:"varint,721,opt,name=more_failed_keys,json=moreFailedKeys,proto3" json:"more_failed_keys,omitempty"`
 	// The first sentence of the description of the rule, if there is one. It is not stored.
-	RuleTitle     string `protobuf:"bytes,722,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
+	RuleTitle string `protobuf:"bytes,722,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
+	// For a rule that is unchecked because steps are unseen: the one cause, and the cure. Show it to people in place of explanation,
+	// which lists all possible causes. It is not stored.
+	CauseAndCure  string `protobuf:"bytes,723,opt,name=cause_and_cure,json=causeAndCure,proto3" json:"cause_and_cure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2590,6 +2593,13 @@ func (x *Finding) GetRuleTitle() string {
 	return ""
 }
 
+func (x *Finding) GetCauseAndCure() string {
+	if x != nil {
+		return x.CauseAndCure
+	}
+	return ""
+}
+
 // PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits
 // the evidence avoids. From feature level 12 on.
 type PossibleDeviation struct {
@@ -2600,8 +2610,8 @@ type PossibleDeviation struct {
 	Transition *Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
 	Rule       string      `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Why it is not proved. The order is unknown: "close_steps", "same_version", "two_reporters", "clocks", "source_clock" or
-	// "search_limit". Or a step is missing: the reason of spex.v1.MissingStep. Or the totals of a rule lack steps: "adoption", "gap",
-	// "missed", "no_key", "no_action", "maybe_repeated", "mock", "migration", "rollout" or "unseen". There may be more.
+	// "search_limit". Or a step is missing: "skipped", or the reason of spex.v1.MissingStep. Or the totals of a rule lack steps: "adoption",
+	// "gap", "missed", "no_key", "no_action", "maybe_repeated", "mock", "migration", "rollout" or "unseen". There may be more.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Of an instance: the first step at fault, and the newest ones; up to 8.
 	Seqs []uint64 `protobuf:"varint,5,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
@@ -4704,7 +4714,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xb2\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xd9\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -4732,7 +4742,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"failedKeys\x12)\n" +
 	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\x12\x1e\n" +
 	"\n" +
-	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\"\x8d\x02\n" +
+	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\x12%\n" +
+	"\x0ecause_and_cure\x18\xd3\x05 \x01(\tR\fcauseAndCure\"\x8d\x02\n" +
 	"\x11PossibleDeviation\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
 	"\n" +

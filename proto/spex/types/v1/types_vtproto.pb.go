@@ -169,6 +169,15 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.CauseAndCure) > 0 {
+		i -= len(m.CauseAndCure)
+		copy(dAtA[i:], m.CauseAndCure)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.CauseAndCure)))
+		i--
+		dAtA[i] = 0x2d
+		i--
+		dAtA[i] = 0x9a
+	}
 	if len(m.RuleTitle) > 0 {
 		i -= len(m.RuleTitle)
 		copy(dAtA[i:], m.RuleTitle)
@@ -1770,6 +1779,10 @@ func (m *Finding) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	l = len(m.CauseAndCure)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3211,6 +3224,38 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.RuleTitle = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 723:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CauseAndCure", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.CauseAndCure = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
