@@ -371,7 +371,7 @@ class Delivery:
             self._remove([count])
         for names in self._batches([note for note in notes if note.is_name], set()):
             try:
-                self._post(transport, request_of(name.line for name in names), names)
+                self._post_names(transport, names)
             except SpexError as error:
                 if error.reason == TOO_LARGE and len(names) > 1:
                     self._tell(transport, names)
@@ -383,6 +383,15 @@ class Delivery:
                 else:
                     raise
             self._remove(names)
+
+    def _post_names(self, transport: Transport, names: list[Entry]) -> None:
+        lines = [name.line for name in names]
+        try:
+            self._post(transport, request_of(lines, details=True), names)
+        except SpexError as error:
+            if error.reason != "INVALID_ARGUMENT":
+                raise
+            self._post(transport, request_of(lines, details=False), names)
 
     def _remove(self, entries: list[Entry]) -> None:
         with self._changed:

@@ -1,6 +1,7 @@
 """The names of dropped steps, with which Spex marks their instances. A name is a MissingStep with its namespace."""
 
 import json
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -9,7 +10,10 @@ from ._encoding import BEGINNING
 from ._signals import reraise_if_from_signal
 from ._values import MAX_ID_BYTES, MAX_NAME_BYTES, is_name, text_or_empty, time_of
 
-Name = dict[str, str]
+Name = dict[str, Any]
+
+_DETAILS = ("version", "has_negative")
+_NEGATIVE = re.compile(r"-[\d.]")
 
 
 def name_of(step: Mapping[str, Any]) -> Name:
@@ -23,6 +27,7 @@ def name_of(step: Mapping[str, Any]) -> Name:
         "action": BEGINNING if "begins" in step else action,
         "request_id": _usable(step.get("request_id")),
         "event_time": _time_of(step.get("event_time")),
+        **_details_of(step),
     }
 
 
@@ -35,13 +40,26 @@ def name_of_refused(line: bytes, reason: str) -> Name | None:
     return name if name["action"] in ("", BEGINNING) else None
 
 
-def request_of(lines: Iterable[bytes]) -> bytes:
-    """Return the body of a request with some names. The count goes apart, since an old server takes only that."""
+def request_of(lines: Iterable[bytes], details: bool) -> bytes:
+    """Return the body of a request with some names.
+
+    The count goes apart, since a server of v0.5.0 takes only that. A server of v0.6.0 takes no details.
+    """
     steps: dict[str, list[Name]] = {}
     for name in map(json.loads, lines):
         namespace = name.pop("namespace")
-        steps.setdefault(namespace, []).append(name)
+        fields = {key: value for key, value in name.items() if details or key not in _DETAILS}
+        steps.setdefault(namespace, []).append(fields)
     return json.dumps({"dropped": [{"namespace": key, "steps": names} for key, names in steps.items()]}).encode()
+
+
+def _details_of(step: Mapping[str, Any]) -> Name:
+    details: Name = {}
+    if "version" in step:
+        details["version"] = step["version"]
+    if any(map(_NEGATIVE.match, step.get("data", {}).values())):
+        details["has_negative"] = True
+    return details
 
 
 def _usable(value: object, max_bytes: int = MAX_NAME_BYTES) -> str:

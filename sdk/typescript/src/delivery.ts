@@ -247,7 +247,7 @@ export class Delivery {
 
   async #tellNames(batch: Entry[]): Promise<void> {
     try {
-      await this.#post(this.transport.main, requestOf(batch.map((name) => name.line)), batch);
+      await this.#postNames(batch);
     } catch (error) {
       const { reason, message } = error as SpexError;
       if (FINAL.has(reason)) {
@@ -261,6 +261,16 @@ export class Delivery {
       }
     }
     this.#remove(batch);
+  }
+
+  async #postNames(batch: Entry[]): Promise<void> {
+    const lines = batch.map((name) => name.line);
+    try {
+      await this.#post(this.transport.main, requestOf(lines, { details: true }), batch);
+    } catch (error) {
+      if ((error as SpexError).reason !== "INVALID_ARGUMENT") throw error;
+      await this.#post(this.transport.main, requestOf(lines, { details: false }), batch);
+    }
   }
 
   /** Splits a batch that was too large, and makes the next batches as small. */

@@ -10,9 +10,17 @@ export interface Name {
   action: string;
   request_id: string;
   event_time?: string;
+  version?: string;
+  has_negative?: true;
 }
 
-type Step = Partial<Record<keyof Name, unknown>> & { namespace?: string; event_time?: string; begins?: boolean };
+type Step = Partial<Record<keyof Name, unknown>> & {
+  namespace?: string;
+  event_time?: string;
+  version?: string;
+  begins?: boolean;
+  data?: object;
+};
 
 /** Names a step, however malformed. An unusable text is left empty, since it would cost the mark. */
 export function nameOf(step: Step): Name {
@@ -23,6 +31,8 @@ export function nameOf(step: Step): Name {
     action: step.begins ? BEGINNING : action,
     request_id: usable(step.request_id),
     event_time: step.event_time,
+    version: step.version,
+    has_negative: Object.values(step.data ?? {}).some((value) => /^-[\d.]/.test(value)) || undefined,
   };
 }
 
@@ -34,13 +44,16 @@ export function nameOfRefused(line: string, reason: string): Name | undefined {
   return ["", BEGINNING].includes(name.action) ? name : undefined;
 }
 
-/** Returns the body of a request with some names. The count goes apart, since an old server takes only that. */
-export function requestOf(lines: string[]): string {
+/**
+ * Returns the body of a request with some names. The count goes apart, since a server of v0.5.0 takes only that.
+ * A server of v0.6.0 takes no details.
+ */
+export function requestOf(lines: string[], { details }: { details: boolean }): string {
   const byNamespace = new Map<string, unknown[]>();
   for (const line of lines) {
-    const { namespace, ...step } = JSON.parse(line);
+    const { namespace, version, has_negative, ...step } = JSON.parse(line);
     if (!byNamespace.has(namespace)) byNamespace.set(namespace, []);
-    byNamespace.get(namespace)?.push(step);
+    byNamespace.get(namespace)?.push(details ? { ...step, version, has_negative } : step);
   }
   return JSON.stringify({ dropped: [...byNamespace].map(([namespace, steps]) => ({ namespace, steps })) });
 }

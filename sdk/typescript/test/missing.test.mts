@@ -12,7 +12,8 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { type Options, Spex } from "@spexio/client";
 
-type Item = { id?: string; action?: string; spec?: string; count?: number; steps?: Item[] };
+type Details = { version?: string; has_negative?: boolean };
+type Item = Details & { id?: string; action?: string; spec?: string; count?: number; steps?: Item[] };
 
 const HUGE = { meta: { note: "x".repeat(8000) }, data: {} }; // more than the queue takes
 const PAY_DROPPED = 'the step "pay" was dropped by its client.';
@@ -48,11 +49,11 @@ async function untilWaiting(spex: Spex, entries: number): Promise<void> {
 }
 
 /** `taken` has the steps, counts and names that arrive. */
-async function fakeServer(reasonForNames?: string): Promise<{ url: string; taken: Item[] }> {
+async function fakeServer(reasonForNames?: string, refused: keyof Item = "id"): Promise<{ url: string; taken: Item[] }> {
   const taken: Item[] = [];
   const server = createServer(async (request, response) => {
     const { transitions = [], dropped = [] } = (await json(request)) as Record<string, Item[]>;
-    if (reasonForNames && dropped[0]?.steps) {
+    if (reasonForNames && dropped[0]?.steps?.some((name) => refused in name)) {
       response.writeHead(400).end(JSON.stringify({ reason: reasonForNames }));
       return;
     }
@@ -124,6 +125,17 @@ test("failing names hold up no step and no count", async () => {
       [1, "ship"],
     );
     assert.equal(await spex.close(0), left === 0);
+  }
+});
+
+test("a name has the details that the server knows", async () => {
+  for (const isOld of [false, true]) {
+    const { url, taken } = await fakeServer(isOld ? "INVALID_ARGUMENT" : undefined, "has_negative");
+    const spex = client({ url, maxBytes: 500 });
+    spex.step("a", "pay", { version: 7, data: { note: "x".repeat(900), amount: -5 } });
+    assert.ok(await spex.close(timeoutMs));
+    const details = taken.filter((item) => item.id).map((name) => [name.version, name.has_negative]);
+    assert.deepEqual(details, [isOld ? [undefined, undefined] : ["7", true]]);
   }
 });
 
