@@ -183,7 +183,8 @@ func TestADroppedStepOfTheGoClientMayBeSeveral(t *testing.T) {
 }
 
 func TestADroppedStepIsNamedWithItsVersionAndSign(t *testing.T) {
-	const rules = `data: {amount: number}
+	const rules = `on_error: {rule: accept}
+data: {amount: number}
 rules:
   - {name: capped, action: bill, require: sum.bill.amount + data.amount <= 10}
   - {name: renewed, action: close, require: count.renew > 0}`
@@ -223,10 +224,12 @@ rules:
 
 func TestTextsNameTheOneCauseOfAnUncheckedRule(t *testing.T) {
 	d := newPlanDesk(t, "data: {month: number}\nrules: [{name: monthly, action: bill, per: [month], require: count.bill == 0}]")
-	d.begin("a")
-	d.step("a", "bill")
-	cure := lack.Cure(lack.NoKey)
+	adoption := &spexv1.TransitionRequest{Spec: "plan", Id: "a", ToState: "active", Snapshot: true}
+	if _, err := d.c.TransitionBatch(t.Context(), []*spexv1.TransitionRequest{adoption}); err != nil {
+		t.Fatal(err)
+	}
+	cure := lack.Cure(lack.Adoption)
 	d.says("instance transition a bill --data month=3", 0, cure, "!mocked")
-	d.says("instance history a", 0, cure, "!mocked")
+	d.says("instance get a", 0, cure, "!mocked")
 	d.says("deviations", 0, cure, "!mocked")
 }

@@ -49,7 +49,7 @@ async function untilWaiting(spex: Spex, entries: number): Promise<void> {
 }
 
 /** `taken` has the steps, counts and names that arrive. */
-async function fakeServer(reasonForNames?: string, refused: keyof Item = "id"): Promise<{ url: string; taken: Item[] }> {
+async function fakeServer(reasonForNames?: string, refused = "id"): Promise<{ url: string; taken: Item[] }> {
   const taken: Item[] = [];
   const server = createServer(async (request, response) => {
     const { transitions = [], dropped = [] } = (await json(request)) as Record<string, Item[]>;
