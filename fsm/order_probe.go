@@ -80,12 +80,27 @@ func (j *prober) Take(i int) reorder.Outcome {
 		return j.end()
 	}
 	j.take(f.event)
-	if j.refused != nil {
+	if j.refused != nil || j.takesNewWayTooSoon(f.event.seq) {
 		return reorder.Outcome{Worse: true}
 	}
 	outcome := j.outcomeOf(j.faultsSince(&f))
 	outcome.State = j.fingerprint()
 	return outcome
+}
+
+// takesNewWayTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
+func (j *prober) takesNewWayTooSoon(seq uint64) bool {
+	hadRollout := j.p.rollout != nil || j.p.definition.GetRollout() != nil
+	if seq > j.in.migrated || !hadRollout {
+		return false
+	}
+	st, plain := j.in.history.at(seq), j.o.best.rec.live.history.at(seq)
+	isAllowed := st.tallied() && !j.p.forbids(st)
+	if *st.t == *plain.t || !isAllowed {
+		return false
+	}
+	then, _ := j.judge.erasOf(j.o.rec).at(seq, j.p, nil)
+	return !then.retired && !then.allowsByName(*st.t) && !then.wayAt(j.in, st).allowsByName(*st.t)
 }
 
 func (f *frame) touched() [3]uint64 {

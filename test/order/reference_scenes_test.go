@@ -96,7 +96,6 @@ func (l *life) finishPair(name string, b, a *reference.Step) {
 	case withCause:
 		a.Cause = b.Number
 		l.now = max(l.now, b.Arrived) // Spex takes the end of a wait for the arrival
-		l.now += a.Tolerance          // no step comes between the two, since a step must also be allowed right after its cause
 	case withOneRead:
 		a.Version = b.Version
 	case withLateTimes:

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/long"
@@ -105,17 +106,20 @@ func TestVerdictsFollowTheDefinition(t *testing.T) {
 
 // Other seeds have found these lives.
 func TestRareLivesFollowTheDefinition(t *testing.T) {
-	seedOf := map[string]uint64{
-		"beside":      1216, // a step in order races, and so allows another order of a much earlier race
-		"stalling":    1073, // another order would miss a later deadline in place of an earlier one
-		"finished":    1023, // a replay can cross the end of the rollout, but not its beginning
-		"overlapping": 1052, // a late step mends a fault long after the first race of a search
-	}
-	for _, s := range settings {
-		if n, ok := seedOf[s.name]; ok {
-			if c := compare(t, s.lifeOf(n), coverage{}); len(c.wrong) > 0 {
-				t.Error(c)
-			}
+	for _, rare := range []struct {
+		setting string
+		seed    uint64
+		what    string
+	}{
+		{"beside", 1216, "a step in order races, and so allows another order of a much earlier race"},
+		{"stalling", 1073, "another order would miss a later deadline in place of an earlier one"},
+		{"finished", 1023, "a replay can cross the end of the rollout, but not its beginning"},
+		{"finished", 2065, "another order would take the new way before the rollout"},
+		{"overlapping", 1052, "a late step mends a fault long after the first race of a search"},
+	} {
+		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == rare.setting })
+		if c := compare(t, settings[i].lifeOf(rare.seed), coverage{}); len(c.wrong) > 0 {
+			t.Errorf("%s: %v", rare.what, c)
 		}
 	}
 }

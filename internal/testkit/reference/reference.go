@@ -104,6 +104,7 @@ func (l Life) Faults() Faults { return Read(l.Start, l.Plain()...) }
 
 // Read returns the faults of some steps, in their order and with the holes empty.
 func Read(in Instance, steps ...Step) (all Faults) {
+	in = withCauses(in, steps)
 	for _, st := range steps {
 		if !st.Hole {
 			var faults Faults
@@ -183,7 +184,7 @@ func (l Life) History(allowed Faults) (faults Faults, found bool) {
 		}
 		return false
 	}
-	found = search(place{instance: l.Start})
+	found = search(place{instance: withCauses(l.Start, steps)})
 	return faults, found
 }
 
