@@ -92,7 +92,8 @@ class Queue:
         """Queue a name. A long outage keeps its first and its last names, whose instances have other steps in Spex."""
         instance = f"{name['namespace']}/{name['id']}"
         broad = self._names >= MAX_EXACT_NAMES
-        if not name["id"] or (broad and instance in self._covering):
+        covered = broad and instance in self._covering and "has_negative" not in name
+        if not name["id"] or covered:
             return
         if broad and name["action"] != BEGINNING:
             name = {**name, "action": "", "request_id": ""}

@@ -121,6 +121,16 @@ class MissingTest(unittest.TestCase):
             spex.step(id, "ship", data=HUGE)
         self.assertEqual(spex.check(id, "deliver", timeout=60).conformance, "unchecked")
 
+    @patch("spex_client._queue.MAX_EXACT_NAMES", 0)
+    def test_a_long_outage_keeps_the_sign_of_an_amount(self) -> None:
+        taken = self.fake_server()
+        spex = self.client()
+        with spex._courier().queue.lock:
+            for amount in (1, -5, 1):
+                spex.step("a", "pay", data={"note": "\0" * 900, "amount": amount})
+        self.assertTrue(spex.close(60))
+        self.assertEqual([item.get("has_negative") for item in taken if "id" in item], [None, True])
+
     def test_failing_names_hold_up_no_step_and_no_count(self) -> None:
         for reason, left in (("INVALID_ARGUMENT", 0), ("UNAVAILABLE", 1)):
             taken = self.fake_server(reason)

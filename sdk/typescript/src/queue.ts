@@ -122,7 +122,8 @@ export class Queue {
   noteMissing(name: Name): void {
     const instance = `${name.namespace}/${name.id}`;
     const broad = this.#names >= MAX_EXACT_NAMES;
-    if (!name.id || (broad && this.#covering.has(instance))) return;
+    const covered = broad && this.#covering.has(instance) && !name.has_negative;
+    if (!name.id || covered) return;
     const line = JSON.stringify(broad && name.action !== BEGINNING ? { ...name, action: "", request_id: "" } : name);
     const entry = this.#keep({ instance, isName: true, line, bytes: Buffer.byteLength(line) });
     if (!broad) return;
