@@ -152,7 +152,8 @@ func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss,
 	if m.level < feature.OneStep {
 		return marks.With(missing), i < 0
 	}
-	missing.MayLower = missing.MayLower || l.mayLower
+	unnamedAndNegative := l.step.GetAction() == "" && rules.Data(l.step.GetData()).HasNegative()
+	missing.MayLower = missing.MayLower || l.mayLower || unnamedAndNegative
 	if !l.several {
 		missing.Steps = 1
 	} else if missing.Request == 0 && len(missing.Actions) == 0 { // the time is only that of the first step
@@ -181,7 +182,7 @@ func (m marker) excuseBy(rec *record, p *specState, marks lack.Steps) {
 	x := excuser{&m.judge, p, rec.key, in}
 	first := x.firstAfter(missing)
 	var v *revision
-	inReach := in.migrated < first && !x.anyForgotten(missing) // a replay knows only the present version and the history
+	inReach := in.migrated < first && !x.anyForgotten(x.earliestBeside(missing)) // a replay knows only the present version and the history
 	if inReach && first <= in.seq && m.moves(p, in) {
 		v = m.revise(rec, p, &draft, in.firstPlace(first))
 	}

@@ -103,6 +103,8 @@ func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 		{"late news of a value that was replaced", hired + "; claim n=1 t=20s; approve n=1 t=30s; grant; claim t=9s missing=dropped", "eyes"},
 		{"the same with versions", hired + "; claim n=1 v=2 t=20s; approve n=1 v=3 t=30s; claim v=1 t=9s missing=refused", "eyes"},
 		{"unless its version is the higher", hired + "; claim n=1 v=1 t=20s; approve n=1 v=3 t=30s; claim v=2 t=9s missing=refused", "eyes?refused"},
+		{"news that overtakes a backlog", hired + "; claim v=1 t=9s missing=dropped; claim n=1 v=2 t=20s; approve n=1 v=3 t=30s", "eyes"},
+		{"in which a lower version has a fast clock", hired + "; claim v=2 t=9s missing=dropped; grant v=3 t=12s; grant v=4 t=13s; claim n=1 v=1 t=20s; approve n=1 v=5 t=30s", "eyes?dropped"},
 		{"a step without a key", hired + "; pay n=3; pay; pay n=3", "monthly"},
 		{"steps before a gap count", hired + "; pay n=3; ->senior mode=resync spec=rental; pay n=3", "monthly"},
 		{"unless the instance has gone back", hired + "; pay n=3; ->new mode=resync spec=rental; hire; pay n=3", ""},
@@ -112,6 +114,7 @@ func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 		{"without times", "begin; grant id=2 after=1; wait", "grant?cause"},
 		{"long before the step that names it", "begin; grant t=20s; grant t=30s; wait; grant id=2 after=1; wait", "grant?cause"},
 		{"not before the ids that are forgotten", hired + "; take t=5s" + manyRequests + "; wait; grant id=2; grant id=3 after=1; wait", "granted"},
+		{"after a step with a fast clock", hired + "; claim n=1 v=1 t=25s; approve n=1 v=3 id=2 after=1 t=20s; wait", "eyes?cause"},
 		{"not a later step", hired + "; grant id=2 after=1 t=20s; wait; hire t=1h", "hire"},
 		{"it comes after all", "begin; grant id=2 after=1 t=20s; wait; hire id=1 t=10s", ""},
 		{"and explains nothing", hired + "; take id=2 after=1 t=20s; wait; pay n=1 id=1 t=10s", "granted"},
@@ -157,6 +160,20 @@ func TestAStepAfterOneWithoutAPlaceIsLateToo(t *testing.T) {
 		r.play("lend n=1 v=2 t=4s; approve n=2 v=3 t=5s")
 		if got := r.verdicts(); got != want {
 			t.Errorf("level %d: got %q, want %q", level, got, want)
+		}
+	}
+}
+
+func TestLateMarksWithdrawAlikeInAnyOrder(t *testing.T) {
+	const (
+		early = "; claim t=15s missing=dropped"
+		late  = "; claim t=505s missing=dropped"
+	)
+	life := hired + "; claim n=1 t=10s; approve n=1 t=20s" + strings.Repeat("; grant t=30s", 210) + "; claim n=1 t=500s; approve n=1 t=510s"
+	for marks, stillBroken := range map[string]bool{early + late: false, late + early: false, early: true, late: true} {
+		v, _ := playPayroll(t, life+marks).shard.Instance(rentalKey)
+		if broken, _, _ := v.Rules(); len(broken) > 0 != stillBroken || v.FirstKept < 5 {
+			t.Errorf("%s: broken %v, and the history begins at %d", marks, broken, v.FirstKept)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -34,14 +35,43 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
 		}
 		mark := &statev1.MissingStep{
-			Reason: lack.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), Until: until, EventTime: until,
-			Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
+			Reason: lack.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
+			Until: in.latestBefore(st.cmd, until, p.rules.tolerance), Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
 		}
 		if st.cmd.GetEventTime() == 0 || !m.moves(p, in) { // the held step goes to the end
 			mark.Until = m.now
 		}
 		m.excuseBy(rec, p, in.missing.With(mark))
+		m.ledger.Drop(lostCausesOf(rec), m.now, m.accounts.example(rec, st.cmd, ledger.CauseLost))
 	}
+}
+
+// lostCausesOf returns the key that counts the missing causes of a record's specification.
+func lostCausesOf(rec *record) ledger.Key {
+	return ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, "", ledger.CauseLost)
+}
+
+// noteCauseCame takes a step out of that count, if it has ended its mark. was has the marks before the step.
+func (m marker) noteCauseCame(rec *record, was lack.Steps, id string) {
+	if awaitsCause(was, id) && !awaitsCause(*rec.marks(), id) {
+		m.ledger.Mend(lostCausesOf(rec), 1)
+	}
+}
+
+// latestBefore returns the time at of a held step, or the later time of a stored step that may precede it all the same.
+func (in *instance) latestBefore(held *statev1.Step, at, tolerance int64) int64 {
+	latest, h := at, &in.history
+	for _, seq := range h.upTo(in.latest(), MaxReplayed) {
+		when := h.at(seq).when(seq, 0)
+		mayPrecede := when.NotAfter <= at+tolerance
+		if held.Version != nil && when.OnlyByVersion {
+			mayPrecede = when.Version[0] <= *held.Version
+		}
+		if mayPrecede {
+			latest = max(latest, when.NotAfter)
+		}
+	}
+	return latest
 }
 
 // remembersSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from

@@ -1,6 +1,11 @@
 package fsm
 
 import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -93,4 +98,29 @@ func (w *stepWay) endMark(mark *ownMark) {
 func (w *stepWay) keepMark(mark *ownMark) {
 	w.in.missing = w.in.missing.Anonymous(mark.index)
 	w.put(w.rec)
+}
+
+// fitMarksToVersions lets each mark with a version end after the steps with lower versions, and before the first stored step with a higher
+// one. Until those have come, only the arrival of a mark bounds it, which may be long after the steps of a backlog.
+func (w *stepWay) fitMarksToVersions(req *request) {
+	if w.level < feature.OneStep || w.cmd.Version == nil || req.eventTime == 0 {
+		return
+	}
+	in, at := w.in, min(req.eventTime, req.arrived)
+	for i, m := range in.missing {
+		until := m.Until
+		switch {
+		case m.Version == nil, m.EventTime == 0:
+		case *w.cmd.Version <= *m.Version:
+			until = max(until, at)
+		case (excuser{in: in}).since(in.latest()) <= until:
+			until = min(until, in.overBy(m, w.p.rules.tolerance))
+		}
+		if until != m.Until {
+			in.missing = slices.Clone(in.missing)
+			in.missing[i] = proto.CloneOf(m)
+			in.missing[i].Until = until
+			w.put(w.rec)
+		}
+	}
 }

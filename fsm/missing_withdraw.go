@@ -51,7 +51,7 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 		}
 		since = x.since(seq)
 	}
-	x.withdrawForgotten(w, m)
+	x.withdrawForgotten(w, x.earliestBeside(m))
 	if len(w.withdrawn) == 0 {
 		return
 	}
@@ -114,6 +114,21 @@ func (x excuser) withdrawBroken(w *withdrawal, seq uint64, m *statev1.MissingSte
 		h.set(seq, st)
 		x.excuse(f, possible.OfFinding(f))
 	}
+}
+
+// earliestBeside returns the earliest among a new mark and those that have arrived just before it. The marks of an outage come in any
+// order, and findings that have left the history go only after the kept ones.
+func (x excuser) earliestBeside(m *statev1.MissingStep) *statev1.MissingStep {
+	if x.entry.level < feature.OneStep {
+		return m
+	}
+	for _, other := range x.in.missing {
+		isRecent := x.in.history.has(other.Seq) && x.in.seq-other.Seq <= MaxReplayed
+		if isRecent && other.From < m.From {
+			m = other
+		}
+	}
+	return m
 }
 
 // forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.

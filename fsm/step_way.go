@@ -25,6 +25,12 @@ func (w *stepWay) take(req *request) Result {
 	// When did the step happen, and what proves it? (order_evidence.go)
 	req.evidence = w.gatherEvidence(req)
 
+	// What does that tell about the missing steps? (missing_place.go)
+	if marks := w.in.missing; len(marks) > 0 {
+		w.fitMarksToVersions(req)
+		defer marker{w.Shard}.noteCauseCame(w.rec, marks, w.cmd.GetRequestId())
+	}
+
 	// Where does it belong? This stage only reads. (order_place.go)
 	place := w.findPlace(req)
 

@@ -8,9 +8,12 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/auth/guard"
@@ -119,6 +122,27 @@ func TestTheGoClientNamesWhatItDrops(t *testing.T) {
 			if err != nil || fmt.Sprint(missing) != want {
 				t.Errorf("%s lacks %v, want %s: %v", id, missing, want, err)
 			}
+		}
+	})
+}
+
+func TestAMissingCauseIsListedUntilItComes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := Start(t, Options{Nodes: 1, Shards: 1, Replicas: 1})
+		cl, walk := c.Client(), strictWalk()
+		walk.CauseTimeout = durationpb.New(time.Second)
+		apply(t, cl, walk)
+		mustInit(t, cl, "walk", "a")
+		isListed := func() bool {
+			return slices.ContainsFunc(listOf(t, c, 0).GetBlindSpots(), func(b *spexv1.BlindSpot) bool {
+				return b.GetKind() == "cause_lost" && b.GetExample().GetInstance() == "a"
+			})
+		}
+		step(t, cl, "a", "pong", "left", client.WithAfter("first"))
+		Eventually(t, "the line", isListed)
+		step(t, cl, "a", "ping", "right", client.WithRequestID("first"))
+		if isListed() {
+			t.Error("the cause has come, and is still listed")
 		}
 	})
 }

@@ -350,6 +350,8 @@ func ledgerCounter(k ledger.Key) counter {
 		return counter{} // these count requests, and so depend on the arrivals
 	case isOutcome && (outcome == ledger.OutOfOrder || outcome == ledger.TooLate):
 		return counter{unplaced, outOfOrder}
+	case isOutcome && outcome == ledger.CauseLost:
+		return counter{booked, outcome.String()}
 	case k.Kind == ledger.Unchecked && k.Rule != "":
 		return counter{} // it has only the first of each instance
 	case k.Kind == ledger.Broken || k.Kind == ledger.Overdue || k.Kind == ledger.Timeout:

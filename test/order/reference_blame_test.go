@@ -2,6 +2,7 @@ package order
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spexio/spex/internal/testkit/reference"
 	"github.com/spexio/spex/spec"
@@ -65,4 +66,16 @@ func (c *comparison) isAvoided(f reference.Fault, others reference.Faults) bool 
 func (c *comparison) followsANamedHole(f reference.Fault) bool {
 	isOfHole := func(o reference.Fault) bool { return o.Kind == reference.Forbidden && !c.whole.Has(o) }
 	return isOfHole(f) && slices.ContainsFunc(c.plain, func(o reference.Fault) bool { return o.Step < f.Step && isOfHole(o) && c.isNamed(o) })
+}
+
+// hasLeftByANamedStep reports whether the fault before a timeout is a step that its state forbids, and that has its name. Any hole that
+// explains the step has also ended the stay.
+func (c *comparison) hasLeftByANamedStep(f reference.Fault) bool {
+	i := slices.Index(c.plain, f)
+	if f.Kind != reference.Timeout || i < 1 {
+		return false
+	}
+	before := c.plain[i-1]
+	staysThere := strings.HasPrefix(before.Name, f.Name+"-") && strings.HasSuffix(before.Name, ">"+f.Name)
+	return staysThere && c.placeOf(before) != withoutHole && c.isNamed(before)
 }

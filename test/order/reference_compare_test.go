@@ -198,7 +198,8 @@ func (c *comparison) checkNames() {
 		if c.placeOf(first) == withoutHole {
 			fitting = doubt[:1]
 		}
-		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) && !c.followsANamedHole(first) {
+		followsAName := c.followsANamedHole(first) || c.hasLeftByANamedStep(first)
+		if !c.got.accused.Has(first) && !slices.ContainsFunc(fitting, c.isNamed) && !followsAName {
 			c.fail("%v is excused, but has no name", first)
 		}
 	}
@@ -220,6 +221,11 @@ func (c *comparison) checkCounts() {
 	want := counts{}
 	want.addVerdict(lifeID, remarks)
 	want.addSuspicions(c.got.instance)
+	for _, st := range c.Steps {
+		if st.Cause != 0 && c.step(st.Cause).Hole {
+			want[counter{booked, "cause_lost"}]++
+		}
+	}
 	got, _ := c.machines.counts(c.specification.Name)
 	places := []string{listed, booked, reported, suspected}
 	if wrong := got.differences(want, places); len(wrong) > 0 {

@@ -51,6 +51,7 @@ var settings = []setting{
 	{name: "overtaken", lives: 4, steps: 20, scenesApart: 8, scenes: scenesOfFaults, opening: refuseOpening},
 	{name: "losses", lives: 8, steps: 50, scenesApart: 8, scenes: scenesOfLosses},
 	{name: "sums", lives: 4, steps: 2, scenesApart: 1, scenes: []scene{holeInSum}, only: &reference.Card},
+	{name: "versioned-holes", lives: 4, steps: 35, scenesApart: 8, scenes: scenesOfHoles, versions: true},
 	{name: "long-holes", lives: 1, steps: 200, scenesApart: 40, scenes: scenesOfHoles, delayed: 100},
 	{name: "many-holes", lives: 2, steps: 150, scenesApart: 18, scenes: []scene{mistake, mistake, silence, clash}, delayed: 100, holes: 36},
 	{name: "busy", lives: 2, steps: 200, scenesApart: 70, scenes: []scene{mistake, clash}, busy: true, delayed: 150, tangled: true},

@@ -50,6 +50,7 @@ const (
 	OrderUnknown   = "order_unknown"
 	LacksStep      = "lacks_step"
 	BeginningLost  = "beginning_lost"
+	CauseLost      = "cause_lost"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
 )

@@ -72,6 +72,7 @@ var lives = map[string]life{
 	Refused:        {groupReporter, ofEvents, "The response to each step had the details. This line ends when the same steps are sent again and accepted."},
 	NeverBegun:     {groupReporter, ofEvents, "Report the beginning of each instance first, or give each step a state. A child row needs the row of its parent."},
 	BeginningLost:  {groupReporter, ofEvents, "From your own records, report these instances from their beginnings, with the original times."},
+	CauseLost:      {groupReporter, ofEvents, "Send each under the request id that was named, or correct 'after'."},
 	TooLate:        {groupReporter, ofEvents, ""},
 	Dropped:        {groupReporter, ofEvents, "The logs of your services say why."},
 	DataDiffers:    {groupReporter, ofEvents, ""},

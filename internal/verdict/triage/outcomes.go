@@ -81,6 +81,7 @@ var droppedTexts = map[string]string{
 	MaybeRepeated: "Ingest has dropped %s whose rows may have counted before: set REPLICA IDENTITY FULL on their table.",
 	NeverBegun:    "Spex has skipped %s of unknown instances, since nothing tells the state to adopt them in.",
 	BeginningLost: "Spex has not checked %s of unknown instances, whose beginnings were refused or dropped, or may have been lost in a restore.",
+	CauseLost:     "Spex has waited in vain for %s that other steps named as causes.",
 	Unaccounted:   "Spex cannot say what became of %s.",
 }
 
@@ -102,7 +103,7 @@ func IsNews(b *spexv1.BlindSpot) bool { return IsLoss(b) || b.GetPossible() != n
 // IsLoss reports whether a blind spot counts steps that were refused or dropped, or records that could not become steps.
 func IsLoss(b *spexv1.BlindSpot) bool {
 	switch b.GetKind() {
-	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, MaybeErased, MaybeRepeated, Unaccounted:
+	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, CauseLost, MaybeErased, MaybeRepeated, Unaccounted:
 		return true
 	case SourceLost:
 		return b.GetReason() == ledger.RefusedRecord.String() || b.GetReason() == ledger.BadRecord.String()

@@ -192,6 +192,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "instance") + " with a missing step"
 		case BeginningLost:
 			clause = wording.Count(count, "step") + " without a beginning"
+		case CauseLost:
+			clause = wording.Count(count, "cause") + " missing"
 		case Restored:
 			clause = wording.Count(count, "instance") + " under way at a restore"
 		case Unsettled:

@@ -7193,7 +7193,7 @@ type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "rollout", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "cause_lost", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
