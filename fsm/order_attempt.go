@@ -159,7 +159,8 @@ func (a *attempt) or(further *attempt) *attempt {
 // conclusive attempt has proved it.
 func (a *attempt) conclude(c prompt, work int) *revision {
 	for _, f := range a.open {
-		if a.conclusive && slices.Contains(a.proved, f) {
+		isOlder := !a.canExcuse(f) && !slices.Contains(a.plain.faults, f) // no deadline of the replay stands for it
+		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
 			continue
 		}
 		for _, own := range a.faults {

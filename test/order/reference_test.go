@@ -113,6 +113,8 @@ func TestRareLivesFollowTheDefinition(t *testing.T) {
 		what    string
 	}{
 		{"beside", 1216, "a step in order races, and so allows another order of a much earlier race"},
+		{"services", 3095, "a step is forbidden only in the state after its cause"},
+		{"long", 3123, "a deadline was also missed long ago, just beyond the reach of a search"},
 		{"stalling", 1073, "another order would miss a later deadline in place of an earlier one"},
 		{"finished", 1023, "a replay can cross the end of the rollout, but not its beginning"},
 		{"finished", 2065, "another order would take the new way before the rollout"},

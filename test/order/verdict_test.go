@@ -1,6 +1,7 @@
 package order
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -76,7 +77,8 @@ func remarksOn(st *spexv1.Step, place int) (v verdict) {
 	add := func(kind, subject, detail string, due time.Time) {
 		v = append(v, remark{place: place, event: eventOf(st), kind: kind, subject: subject, detail: detail, due: due})
 	}
-	own := transitionName(&typesv1.Transition{From: st.GetFromState(), Action: st.GetAction(), To: st.GetState()})
+	judgedIn := cmp.Or(st.GetJudgement().GetCauseState(), st.GetFromState())
+	own := transitionName(&typesv1.Transition{From: judgedIn, Action: st.GetAction(), To: st.GetState()})
 	switch {
 	case st.GetVerdict() == typesv1.Verdict_VERDICT_OK:
 	case st.GetOrigin().GetDeviates():
