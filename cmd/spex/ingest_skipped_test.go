@@ -59,12 +59,16 @@ func (s lending) has(id string, marks int, accused bool) {
 	}
 	s.says("instance get -o json "+id, 0)
 	var book struct {
-		Missing []struct{ Reason string } `json:"missing_steps"`
+		Missing []struct {
+			Reason  string
+			Skipped bool
+		} `json:"missing_steps"`
 	}
 	if err := json.Unmarshal(s.sh.stdout.Bytes(), &book); err != nil {
 		s.Fatal(err)
 	}
-	if len(book.Missing) != marks || marks > 0 && book.Missing[0].Reason != "skipped" {
+	isSkipped := len(book.Missing) > 0 && book.Missing[0].Reason == "dropped" && book.Missing[0].Skipped
+	if len(book.Missing) != marks || marks > 0 && !isSkipped {
 		s.Errorf("%s has the marks %v, want %d", id, book.Missing, marks)
 	}
 }

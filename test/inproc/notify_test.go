@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -230,9 +231,13 @@ func testMessagesBlameTheRightStep(t *testing.T) {
 		t.Errorf("the origin has the message %+v", m)
 	}
 	for _, title := range []string{"walk: deviation bench --[nap]-> left", "walk: lost step toss", "Lost step without an instance: ping"} {
-		if m := got[title]; m.Count != 1 || m.Explanation == "" || len(got) != 4 {
-			t.Fatalf("want %q among four messages, got %+v", title, got)
+		if m := got[title]; m.Count != 1 || m.Explanation == "" || len(got) != 5 {
+			t.Fatalf("want %q among five messages, got %+v", title, got)
 		}
+	}
+	ofCause := func(e receivedEvent) bool { return strings.Contains(e.Data.Text, "that other steps named as causes") }
+	if !slices.ContainsFunc(hook.received(), ofCause) {
+		t.Errorf("no message names the missing cause: %+v", got)
 	}
 }
 
